@@ -201,6 +201,11 @@ fn describe_requests(report: &Report, scope: Scope) -> String {
     let compacts = requests
         .iter()
         .any(|request| matches!(request.action, Action::Compact(_)));
+    let mut entries = requests
+        .iter()
+        .flat_map(Request::executed)
+        .flat_map(|(_, result)| &result.entries);
+    let lacks_versions = entries.any(|entry| entry.version.is_none());
     let is_whole = scope == Scope::Directory;
     let unchecked = not_checked(&[
         (
@@ -216,6 +221,7 @@ fn describe_requests(report: &Report, scope: Scope) -> String {
             has_leases(requests),
             "the grants, TTLs and repeated revocations of leases",
         ),
+        (lacks_versions, "an absent Version"),
         (compacts, "the order of compactions among concurrent requests"),
         (true, "the servers' data directories"),
     ]);

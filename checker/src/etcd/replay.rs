@@ -21,7 +21,10 @@ pub(super) fn with_open_gaps(log: &Log, budget: &Budget) -> Result<(), Stop> {
         if known.writer.is_none() && revision > 1 {
             store.last_gap = revision;
         }
-        read(log, &mut store, revision)?;
+        for reader in &known.readers {
+            budget.exhausted_limit().map_or(Ok(()), Err)?;
+            execute(log, &mut store, revision, *reader)?;
+        }
         previous = revision;
     }
     Ok(())

@@ -42,9 +42,17 @@ pub(super) fn normalize_operations(sequenced: &mut OrderedHistory) -> usize {
     if operations.iter().all(is_versioned) && operations.iter().any(reports_version) {
         operations.iter_mut().for_each(take_version);
     }
+    let has_watches = operations
+        .iter()
+        .any(|one| one.f.name() == "watch" && matches!(one.argument, Value::Int(_)));
     for operation in operations.iter_mut() {
         interpret_records(operation);
-        fill_missing_argument(operation);
+        let is_revision = has_watches
+            && operation.completion.version.is_none()
+            && matches!(operation.completion.value, Value::Int(_));
+        if !is_revision {
+            fill_missing_argument(operation);
+        }
         match &operation.f {
             Function::Other(name) if &**name == "decrement" => {
                 operation.argument = match operation.argument {

@@ -296,7 +296,7 @@ impl<'o> EventReader<'o> {
             observed = Some(Value::Bool(true));
         }
         if matches!(header.kind, EventKind::Fail | EventKind::Info) && f == Function::Read {
-            record.fields.find_absent_key(row);
+            record.fields.find_absent_key(row, header.kind == EventKind::Fail);
         }
         if !of_nemesis {
             record.fields.account(row, &f, header.phase(), line)?;

@@ -32,8 +32,9 @@ fn layout_of(names: &[&str], options: &ReadOptions) -> Option<Layout> {
         return Some(Layout::Operations);
     }
     let is_known = |name: &&&str| suggests_role(name) || options.paths().any(|path| same_name(path, name));
+    let is_json = names.iter().any(|name| name.contains("\":"));
     // The mapped reader will say which role is missing.
-    let is_header = names.iter().filter(is_known).count() >= MIN_KNOWN_COLUMNS;
+    let is_header = !is_json && names.iter().filter(is_known).count() >= MIN_KNOWN_COLUMNS;
     events
         .then_some(Layout::Events)
         .or(is_header.then_some(Layout::Operations))

@@ -16,6 +16,24 @@ fn result(one: &Operation) -> Option<&Value> {
     (one.f == Function::Read && is_ok(one)).then_some(&one.completion.value)
 }
 
+/// Whether it appends strings and reads strings.
+pub(super) fn concatenates(history: &History) -> bool {
+    let is_text = |value: &Value| matches!(value, Value::Text(_));
+    let operations = history.operations.iter();
+    let mut appends = operations
+        .clone()
+        .filter(|one| one.f == Function::Append)
+        .peekable();
+    let mut results = operations
+        .filter_map(result)
+        .filter(|value| **value != Value::Nil)
+        .peekable();
+    appends.peek().is_some()
+        && appends.all(|one| is_text(&one.argument))
+        && results.peek().is_some()
+        && results.all(is_text)
+}
+
 /// The history with `zero` wherever it has an absent key.
 fn replace_absence<'h>(history: &'h History, zero: &Value, nil_read: NilRead) -> Cow<'h, History> {
     let mut copy = Cow::Borrowed(history);
@@ -118,23 +136,9 @@ impl Interpretation<'_> {
 
     /// Checks a file whose appends concatenate strings. The models would turn an absent key into a list.
     pub(super) fn check_concatenation(&self, nil_read: NilRead) -> Option<Classified> {
-        let (operations, is_text) = (self.history.operations.iter(), |value: &Value| {
-            matches!(value, Value::Text(_))
-        });
-        let mut appends = operations
-            .clone()
-            .filter(|one| one.f == Function::Append)
-            .peekable();
-        let mut results = operations
-            .filter_map(result)
-            .filter(|value| **value != Value::Nil)
-            .peekable();
         let applies = matches!(self.model, ModelName::AppendList | ModelName::KeyValue)
             && self.reading.format.is_some()
-            && appends.peek().is_some()
-            && appends.all(|one| is_text(&one.argument))
-            && results.peek().is_some()
-            && results.all(is_text);
+            && concatenates(self.history);
         applies.then(|| self.check_with_zero(&Value::from(""), nil_read))
     }
 
@@ -193,7 +197,10 @@ impl Interpretation<'_> {
         if !applies || self.check_with_zero(zero, NilRead::Absent).verdict == Verdict::Invalid {
             return None;
         }
-        let advice = if has_deletes {
+        let advice = if matches!(
+            replace_absence(self.history, zero, NilRead::Absent),
+            Cow::Owned(_)
+        ) {
             "record it as null"
         } else {
             "pass --initial '\"\"'"

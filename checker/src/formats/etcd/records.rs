@@ -327,6 +327,10 @@ impl<'r> Parser<'r> {
     }
 
     fn result(&mut self, step: &Value, result: &Value) -> StepResult {
+        self.require(
+            integer(result, "count").is_none_or(|count| count >= 0),
+            "a range's Count is negative",
+        );
         let keys_only = flag(options(step, "range"), "keysonly");
         let entries = list(result, "kvs")
             .iter()

@@ -132,8 +132,6 @@ pub(super) struct Audit {
     valued: Needs,
     /// Whether some operations name their keys in their steps or arguments.
     multi_key: bool,
-    /// The fields that may be a part of the key, and that a recorder may omit for their default.
-    namespaces: Vec<u32>,
     key_name: String,
 }
 
@@ -159,15 +157,6 @@ impl Audit {
             _ => !row.get(Role::Value).is_nil() || !row.get(Role::Output).is_nil(),
         };
         self.valued |= Needs::from(valued) << need as u8;
-        for field in &self.namespaces {
-            if matches!(phase, Phase::Invocation | Phase::Whole { ok: true })
-                && row.has(Role::Key)
-                && row.unused.iter().all(|(other, _)| other != field)
-                && let Some(usage) = self.usage.get_mut(field)
-            {
-                usage.add_key(Datum::Nil, row.get(Role::Key), phase, line);
-            }
-        }
         if row.unused.is_empty() {
             return;
         }
@@ -185,15 +174,6 @@ impl Audit {
                     _ if row.has(Role::Key) && may_qualify_key(last, &spelling(datum)) => Hint::Namespace,
                     _ => Hint::of(last),
                 };
-                if hint == Hint::Namespace && row.has(Role::Key) {
-                    // A shard is often known only from the response.
-                    self.namespaces.extend(
-                        (phase.starts()
-                            && !last.to_lowercase().contains("shard")
-                            && split_words(last).len() == 1)
-                            .then_some(field),
-                    );
-                }
                 Usage::new(hint, line)
             });
             if row.has(Role::Key) && self.key_name.is_empty() {
@@ -272,7 +252,10 @@ impl Audit {
             (usage.gap_line, "the transaction's steps", Role::Value, "")
         } else if needs != 0 {
             (usage.gap_line, "the operation's value", Role::Value, "")
-        } else if let Some(line) = usage.splits_key {
+        } else if let Some(line) = usage
+            .splits_key
+            .or(self.omits_namespace(name, usage).then_some(usage.line))
+        {
             let more = format!(
                 ", with --field key={} for the other part",
                 argument(&self.key_name)
@@ -299,6 +282,17 @@ impl Audit {
             )
         };
         Some(reject(line, name, what, role, more))
+    }
+
+    /// Whether only some operations name a namespace, so that the others may use a default one.
+    fn omits_namespace(&self, name: &str, usage: &Usage) -> bool {
+        let words = split_words(name.rsplit('.').next().unwrap_or(name));
+        // A shard is often known only from the response.
+        let is_requested = matches!(&words[..], [word] if word != "shard" && word != "partition");
+        is_requested
+            && usage.hint == Hint::Namespace
+            && usage.beside_key
+            && (1..self.starts).contains(&usage.starts)
     }
 
     /// The needs that the field may be meant to satisfy.

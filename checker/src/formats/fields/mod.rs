@@ -9,6 +9,7 @@ use rustc_hash::FxHashMap;
 
 use super::FormatError;
 use super::mapped::{is_code, reports_absent_key};
+use super::marks::is_zero;
 use super::options::{ReadOptions, same_name};
 use super::scan::{Datum, Notation, ScanError, Scanner, UNCLOSED_MAP};
 use super::values::{quote, spelling};
@@ -277,18 +278,19 @@ impl<'o> Fields<'o> {
         }
     }
 
-    /// Takes the error of a failed read from a field such as `status`, if that reports an absent key.
-    pub(super) fn find_absent_key(&self, row: &mut Row) {
+    /// Gives a failed read the error "not found" if a field such as `status` or `found` says so.
+    pub(super) fn find_absent_key(&self, row: &mut Row, is_definite: bool) {
+        // A flag is also false after a timeout.
+        let has_no_other_cause = is_definite && is_zero(row.get(Role::Error));
         let reports = |(field, datum): &(u32, Datum)| {
             let name = &self.fields[*field as usize].name;
             let has_outcome = matches!(Role::named(name), Some(Role::Status | Role::Error)) || is_code(name);
             has_outcome && reports_absent_key(&spelling(*datum), None)
+                || has_no_other_cause && *datum == Datum::Bool(false) && same_name(name, "found")
         };
-        if row.get(Role::Error).is_nil()
-            && let Some(position) = row.unused.iter().position(reports)
-        {
-            let (field, datum) = row.unused.remove(position);
-            row.put(Role::Error, field, datum);
+        if let Some(position) = row.unused.iter().position(reports) {
+            let (field, _) = row.unused.remove(position);
+            row.put(Role::Error, field, Datum::Text(b"not found"));
         }
     }
 

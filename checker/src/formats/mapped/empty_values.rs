@@ -56,6 +56,7 @@ pub(super) struct Conventions<'c> {
     pub has_outcome_words: bool,
     /// Whether the user could have given an initial value, and did not.
     pub lacks_initial: bool,
+    pub initial: Option<&'c Value>,
 }
 
 impl Conventions<'_> {
@@ -143,9 +144,11 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
         };
     // A delete that became a write would lose its result.
     let has_result = |one: &Operation| one.f == Function::Delete && one.completion.value != Value::Nil;
-    let zero_is_nil =
-        merges && !writes_zero && !has_appends && file.lacks_initial && operations.iter().any(has_result);
+    let zero_is_nil = merges && !writes_zero && file.initial.is_none() && operations.iter().any(has_result);
     let (merges, states_absence) = (merges && !zero_is_nil, states_absence || zero_is_nil);
+    if merges && operations.iter().any(has_result) {
+        raw.notes.unused_fields.push("results of delete".to_owned());
+    }
     let omitted_is_zero =
         merges || writes_zero && !reads_zero || file.mark_of_result(&Value::Nil) == Some(Signal::Ok);
     let line = |one: &Operation| raw.sequenced.invocation_line(one.id);
@@ -174,10 +177,9 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
     };
     let doubt = doubt.or_else(|| unclear_dequeue(raw, file));
     let zero_if = |condition: bool| if condition { zero.clone() } else { Value::Nil };
-    let expects_nothing = !merges
-        && !writes_zero
-        && (!reads_zero || zero_is_nil)
-        && (states_absence || reads_omitted || is_text);
+    let has_zero = merges || writes_zero || file.initial == Some(&zero);
+    let expects_nothing =
+        !has_zero && (!reads_zero || zero_is_nil) && (states_absence || reads_omitted || is_text);
     for operation in &mut raw.sequenced.history.operations {
         let is_read = operation.f == Function::Read;
         // A comparison with a zero value may also have failed because the key was absent.
@@ -192,8 +194,7 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
             *value = match (&operation.f, elements(value)) {
                 (Function::Cas, [old, new]) if is(old, OMITTED) => vec![
                     zero_if(
-                        merges
-                            || writes_zero
+                        has_zero
                             || reads_zero && !zero_is_nil
                             || operation.completion.outcome == Outcome::Fail,
                     ),
@@ -303,7 +304,10 @@ pub(super) fn omitted_mismatch(
     let at = survey.position(Some(&Function::Cas), false)?;
     let (class, operations) = (&survey.classes[at], &raw.sequenced.history.operations);
     let omits_false = |path: usize| {
-        survey.omits_zero(path)
+        plans
+            .iter()
+            .any(|plan| matches!(plan.uses[path], Use::Flag(_) | Use::Role(Role::Status)))
+            && survey.omits_zero(path)
             && survey
                 .classes
                 .iter()
@@ -375,10 +379,18 @@ fn unclear_dequeue(raw: &RawHistory, file: &Conventions) -> Option<Doubt> {
     Some(Doubt::new(raw.sequenced.invocation_line(first.id), problem).or_outcomes(f, file.result_path, &text))
 }
 
-/// Takes a field such as `initial` as the initial value, if reads return it and never find a key absent.
+/// Takes a field such as `initial` as the initial value of registers, if it is 0 or was read, and no key was found absent.
 pub(super) fn confirm_initial(raw: &RawHistory, path: &str, value: Value) -> (Option<Value>, Option<Doubt>) {
-    let mut results = raw.sequenced.history.operations.iter().filter_map(result);
-    if results.clone().any(|result| *result == value) && !results.any(is_empty) {
+    let operations = &raw.sequenced.history.operations;
+    let are_registers = operations.iter().all(|one| {
+        matches!(
+            one.f,
+            Function::Read | Function::Write | Function::Cas | Function::Delete
+        )
+    });
+    let mut results = operations.iter().filter_map(result);
+    let is_plausible = value == Value::Int(0) || results.clone().any(|result| *result == value);
+    if are_registers && is_plausible && !results.any(is_empty) {
         return (Some(value), None);
     }
     let doubt = Doubt::new(
@@ -392,8 +404,5 @@ pub(super) fn confirm_initial(raw: &RawHistory, path: &str, value: Value) -> (Op
         "--initial {}",
         argument(&serde_json::to_string(&value).unwrap_or_default())
     );
-    (
-        None,
-        (value != Value::Int(0) && !is(&value, "")).then(|| doubt.or("it does", option).or_ignore(path)),
-    )
+    (None, Some(doubt.or("it does", option).or_ignore(path)))
 }

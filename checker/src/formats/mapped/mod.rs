@@ -50,6 +50,8 @@ const SHOWN_CLASSES: usize = 4;
 pub struct ReadContext<'c> {
     /// Whether the user gave no initial value, so that a read of 0 needs an explanation.
     pub lacks_initial: bool,
+    /// The initial value that the user gave.
+    pub initial: Option<Value>,
     /// Ends the reading with an error once it returns true.
     pub is_out_of_memory: Option<&'c dyn Fn() -> bool>,
     /// Set if the layout was inferred or mapped.
@@ -186,7 +188,7 @@ pub(super) fn read(
     let torn = source.for_each(&mut paths, &mut |paths, cells, line| {
         pass.add(paths, cells, line, context)
     })?;
-    let mut raw = pass.finish(&paths, source.initial, context.lacks_initial)?;
+    let mut raw = pass.finish(&paths, source.initial, context)?;
     raw.torn = torn;
     raw.notes.unused_fields.extend(source.unused);
     Ok(raw)
@@ -292,7 +294,7 @@ impl Pass<'_> {
         self,
         paths: &Paths,
         initial: Option<(String, Value)>,
-        lacks_initial: bool,
+        context: &ReadContext,
     ) -> Result<RawHistory, FormatError> {
         let mut raw = match self.reader {
             Reader::Events(reader) => reader.finish()?,
@@ -330,15 +332,16 @@ impl Pass<'_> {
                     .iter()
                     .any(|used| matches!(used, Use::Flag(Flag::Found | Flag::Absent)))
             }),
-            lacks_initial: lacks_initial && initial.is_none(),
+            lacks_initial: context.lacks_initial && initial.is_none(),
+            initial: context.initial.as_ref().or(initial.as_ref()),
         };
         let (has_misses, about_values) = empty_values::resolve(&mut raw, &conventions);
         raw.mapped.initial = initial.or(raw.mapped.initial);
         raw.notes.unused_fields.extend(self.unused.results(paths));
         let doubt = self
             .doubt
-            .or(about_initial.filter(|_| lacks_initial))
-            .or_else(|| self.unused.doubt(paths));
+            .or(about_initial.filter(|_| context.initial.is_none()))
+            .or_else(|| self.unused.doubt(paths, &raw.sequenced.history));
         raw.mapped.doubt = doubt
             .or(self.possible_miss.filter(|_| !has_misses))
             .or(about_values)

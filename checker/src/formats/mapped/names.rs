@@ -59,7 +59,7 @@ pub(in crate::formats) fn suggests_role(name: &str) -> bool {
 
 pub(super) fn flag(name: &str) -> Option<Flag> {
     Some(match name.strip_prefix("is").unwrap_or(name) {
-        "found" | "exists" | "existed" | "present" | "hasvalue" => Flag::Found,
+        "found" | "exists" | "present" | "hasvalue" => Flag::Found,
         "notfound" | "missing" | "absent" | "nil" => Flag::Absent,
         "unknown" | "timeout" | "timedout" | "indeterminate" | "ambiguous" | "uncertain" | "pending" => {
             Flag::Indeterminate
@@ -117,6 +117,16 @@ pub(crate) fn reports_absent_key(error: &str, key: Option<&str>) -> bool {
         "cachemiss enoent keyerror missingkey nokey nonode norows nosuchkey notexist notfound";
     const WORDS: &str = "cache code desc does enoent err error exception exist exists found http miss no nonode not notfound status type was";
     let key = split_words(key.unwrap_or_default());
+    let names_other_cause = |word: &String| {
+        let is_container = is_among(
+            word,
+            "bucket column database host lease page session table transaction",
+        );
+        !key.contains(word)
+            && (suggests_outage(word)
+                || is_among(word, "partition range region shard")
+                || is_container && !normalize(error).starts_with("keynotfound"))
+    };
     let reports = |clause: &str| {
         let plain = normalize(clause);
         let is_about_key = || {
@@ -130,12 +140,9 @@ pub(crate) fn reports_absent_key(error: &str, key: Option<&str>) -> bool {
         (is_among(&plain, "http404 status404") || PHRASES.split(' ').any(|phrase| plain.contains(phrase)))
             && is_about_key()
     };
-    (matches!(error, "404" | "redis: nil") || error.split(|c| ":=,;()[]{}\"".contains(c)).any(reports))
-        && !suggests_outage(error)
-        && !has_word(
-            error,
-            "bucket column database host lease page partition range region session shard table transaction",
-        )
+    (matches!(error, "404" | "redis: nil" | "zk: node does not exist")
+        || error.split(|c| ":=,;()[]{}\"".contains(c)).any(reports))
+        && !split_words(error).iter().any(names_other_cause)
 }
 
 /// Whether the result of an operation on a lock says that another client has it.

@@ -7,7 +7,7 @@ use super::plan::{Plan, Use};
 use super::survey::{Class, FEW, Survey};
 use crate::formats::fields::Role;
 use crate::formats::marks::{Meaning, Signal, is_zero, known_function};
-use crate::formats::scan::Datum;
+use crate::formats::scan::{Datum, Scanner};
 use crate::formats::values::{quote, spelling};
 use crate::history::Function;
 
@@ -83,6 +83,8 @@ impl Record<'_> {
         };
         match signal {
             Signal::Absent if self.class.reads() || self.class.f == Some(Function::Delete) => signal,
+            // An absent key may read as the zero value that it expected.
+            Signal::Absent if self.class.is_cas() && is_zero(self.expected()) => Signal::Fail,
             Signal::Absent | Signal::Mismatch if self.class.is_cas() => Signal::Mismatch,
             Signal::Mismatch => Signal::Fail,
             Signal::Absent => Signal::Info,
@@ -90,7 +92,18 @@ impl Record<'_> {
         }
     }
 
+    /// The old value of a compare-and-set.
+    fn expected(&self) -> Datum<'_> {
+        let (Datum::Nil, Datum::Nested([_, inside @ ..], notation)) =
+            (self.first(Role::Expected), self.first(Role::Value))
+        else {
+            return self.first(Role::Expected);
+        };
+        Scanner::new(inside, notation).datum().unwrap_or(Datum::Nil)
+    }
+
     fn read_marks(&self, evidence: &mut Evidence) {
+        let mut has_other_cause = false;
         for (at, mark) in self.paths.options.marks.iter().enumerate() {
             let (Meaning::Outcome(signal), true) = (&mark.meaning, mark.applies_to(self.class.f.as_ref()))
             else {
@@ -123,11 +136,14 @@ impl Record<'_> {
                 Signal::Mismatch if !is_code && !self.class.is_cas() => continue,
                 Signal::Absent | Signal::Mismatch if !is_code => evidence.conditional = Some(*signal),
                 // One particular error is an exception to a mark for all errors.
-                Signal::Absent | Signal::Mismatch if is_error && mark.names_value() => {
+                Signal::Absent | Signal::Mismatch if is_error && mark.names_value() && !has_other_cause => {
                     evidence.decisive = Some(*signal)
                 }
                 _ if path.is_some_and(|path| evidence.marked.contains(&path)) => {}
-                _ => evidence.decisive = evidence.decisive.or(Some(*signal)),
+                _ => {
+                    has_other_cause |= path.is_some_and(|path| !matches!(self.plan.uses[path], Use::Role(_)));
+                    evidence.decisive = evidence.decisive.or(Some(*signal));
+                }
             }
             evidence.marked.extend(path);
         }
@@ -159,7 +175,7 @@ impl Record<'_> {
                 evidence.error = evidence.error.or((!is_none).then_some(path));
                 let signal = names::signal(datum).filter(|_| !is_none);
                 if self.class.is_cas() && matches!(signal, Some(Signal::Absent | Signal::Mismatch)) {
-                    evidence.stated.push(Signal::Mismatch);
+                    evidence.stated.extend(signal);
                 } else if signal == Some(Signal::Absent) {
                     evidence.decisive = evidence.decisive.or(self.class.reads().then_some(Signal::Absent));
                     evidence

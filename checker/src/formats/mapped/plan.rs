@@ -177,6 +177,11 @@ impl<'p> Planner<'p> {
                 }
             },
         };
+        let has_result = || {
+            self.paths.all.iter().zip(&class.counts).any(|(path, counts)| {
+                counts.nonzero > counts.maps && (path.has_role(Role::Value) || path.has_role(Role::Output))
+            })
+        };
         let is_named_elsewhere = || self.paths.options.paths().any(|name| same_name(name, &path.text));
         match role {
             Some(Role::Function) if !counts.has_function && counts.signals > 0 => Use::Role(Role::Status),
@@ -201,11 +206,15 @@ impl<'p> Planner<'p> {
             Some(role) => Use::Role(role),
             None if class.is_cas() && path.word == "from" => Use::Role(Role::Expected),
             None if class.is_cas() && path.word == "to" => Use::Role(Role::Value),
+            None if path.word == "existed"
+                && (self.is_filler(number) || counts.nonzero == 0 && class.reads()) =>
+            {
+                Use::Skipped
+            }
             None if class.f == Some(Function::Delete) && path.word == "existed" => Use::Role(Role::Output),
             None if class.reads()
-                && matches!(&*path.word, "observed" | "read")
-                && !counts.has_function
-                && !counts.is_flag() =>
+                && (path.word == "observed"
+                    || path.word == "read" && !counts.has_function && !counts.is_flag() && !has_result()) =>
             {
                 Use::Role(Role::Output)
             }

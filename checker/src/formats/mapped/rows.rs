@@ -197,7 +197,7 @@ impl<'r> Record<'r> {
             }
             let omits_zero = |path: &usize| class.counts[*path].integers > 0 && self.survey.omits_zero(*path);
             if layout == Layout::Operations
-                && class.is_any(&["add", "enqueue", "push"])
+                && class.f == Some(Function::Add)
                 && result.signal == Signal::Ok
                 && !row.has(Role::Value)
                 && let Some(path) = plan.paths_of(Role::Value).find(omits_zero)

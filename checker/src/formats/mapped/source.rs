@@ -294,7 +294,7 @@ fn find_list(path: &str, datum: Datum, depth: usize, fits: &dyn Fn(&[String]) ->
 fn initial_value(path: &str, datum: Datum) -> Option<Value> {
     let name = normalize(path.rsplit('.').next()?);
     let is_named = matches!(name.trim_end_matches("value"), "init" | "initial");
-    (is_named && matches!(datum, Datum::Int(_) | Datum::Text(_)))
+    (is_named && matches!(datum, Datum::Int(_) | Datum::Number(_) | Datum::Text([_, ..])))
         .then(|| Values::default().value(datum).ok())?
 }
 

@@ -240,6 +240,7 @@ fn is_header(paths: &Paths, cells: &[Cell]) -> bool {
             && path.function.is_none()
             && !has_records
             && !names::has_word(&path.name, RELEVANT)
+            && !names::has_word(&path.name, "data default state value values")
     };
     cells.iter().all(is_plain) && paths.all.iter().any(|path| path.has_role(Role::Function))
 }

@@ -13,7 +13,7 @@ use crate::formats::scan::Datum;
 use crate::formats::values::{spelling, whole_number};
 
 impl<'r> Record<'r> {
-    fn first(&self, role: Role) -> Datum<'r> {
+    pub fn first(&self, role: Role) -> Datum<'r> {
         let mut data = self.plan.paths_of(role).map(|path| datum_at(self.cells, path));
         time(data.find(|datum| !datum.is_nil()).unwrap_or(Datum::Nil))
     }

@@ -15,7 +15,7 @@ use crate::formats::fields::{Hint, Role};
 use crate::formats::marks::{Signal, is_zero};
 use crate::formats::scan::Datum;
 use crate::formats::values::{quote, spelling};
-use crate::history::Function;
+use crate::history::{Function, History, Value};
 
 /// A field with more values is no status code.
 const MAX_CODES: usize = 12;
@@ -128,14 +128,14 @@ impl<'s> UnusedFields<'s> {
     }
 
     /// The first field that could change the verdict.
-    pub fn doubt(&self, paths: &Paths) -> Option<Doubt> {
+    pub fn doubt(&self, paths: &Paths, history: &History) -> Option<Doubt> {
         let all = BTreeSet::from_iter(self.classes.iter().flat_map(|class| class.fields.keys().copied()));
         let pairs = || {
             all.iter()
                 .flat_map(|path| (0..self.classes.len()).map(move |class| (class, *path)))
         };
         let data = pairs().find_map(|(class, path)| self.lost_data(paths, class, path));
-        data.or_else(|| pairs().find_map(|(class, path)| self.lost_outcome(paths, class, path)))
+        data.or_else(|| pairs().find_map(|(class, path)| self.lost_outcome(paths, history, class, path)))
     }
 
     /// The results of updates that no model checks, such as `output of delete`.
@@ -235,7 +235,7 @@ impl<'s> UnusedFields<'s> {
         )
     }
 
-    fn lost_outcome(&self, paths: &Paths, at: usize, number: usize) -> Option<Doubt> {
+    fn lost_outcome(&self, paths: &Paths, history: &History, at: usize, number: usize) -> Option<Doubt> {
         let (class, seen, path) = (&self.survey.classes[at], &self.classes[at], &paths.all[number]);
         let (f, empty) = (
             class.f.as_ref().filter(|_| !class.is_invocation)?,
@@ -295,6 +295,12 @@ impl<'s> UnusedFields<'s> {
         } else if let Some(failure) = &sample.failure {
             failure.clone()
         } else if is_output && sample.values.len() > 1 && sample.identifiers == sample.present {
+            let is_stored =
+                |value: &Value| matches!(value, Value::Text(text) if sample.values.contains_key(&**text));
+            let are_ids = sample.values.values().all(|(count, _)| *count == 1) && !class.is_cas();
+            if are_ids && !history.operations.iter().any(|one| is_stored(&one.argument)) {
+                return None;
+            }
             let problem = format!(
                 "the field {} holds a result of this {f}, which is not checked",
                 quote(&path.text)

@@ -371,6 +371,9 @@ impl<'h> Interpreted<'h> {
         let mut stricter = Vec::new();
         if let Some((model, checked)) = checked {
             unused.retain(|f| !model.functions().contains(f));
+            if matches!(model, ResultModel::Sums(_)) && !model.covers(&self.history) {
+                finding.sentence += " Reads were not compared with the returned sums; --model linearizable-counter does that.";
+            }
             stricter.push((model.meaning(), checked));
         }
         if !self.refused_swaps.is_empty() {

@@ -7,6 +7,7 @@ use crate::anomaly::Classified;
 use crate::budget::Budget;
 use crate::history::access::is_ok;
 use crate::history::{Function, History, Operation, Value};
+use crate::judging::absent_keys::concatenates;
 use crate::linearizability::{Options, classify};
 use crate::models::sums::{self, Access};
 use crate::models::{
@@ -208,6 +209,8 @@ struct Deletes {
     cell: Cell,
     /// The values that some operation read or expected; none if an append makes every value matter.
     observed: Option<FxHashSet<Value>>,
+    /// The empty string, if appends concatenate strings. An absent key then behaves like it.
+    empty: Option<Value>,
 }
 
 /// Replaces the values of indeterminate writes that nobody observed, so that the search treats these writes as interchangeable.
@@ -226,7 +229,12 @@ impl Deletes {
             }
         }
         let observed = Some(observed).filter(|all| !has_append && !all.contains(&UNOBSERVED.into()));
-        Deletes { cell, observed }
+        let empty = concatenates(history).then(|| "".into());
+        Deletes {
+            cell,
+            observed,
+            empty,
+        }
     }
 }
 
@@ -256,7 +264,14 @@ impl Model for Deletes {
 
     fn step(&self, value: &Value, (existed, action): &Self::Action) -> Option<Value> {
         let fits = existed.is_none_or(|existed| existed == (*value != Value::Nil));
-        self.cell.step(value, action).filter(|_| fits)
+        let next = match (self.empty.as_ref().filter(|_| *value == Value::Nil), action) {
+            (Some(empty), CellAction::Read(seen)) if seen == empty => Some(Value::Nil),
+            (Some(empty), CellAction::Append(_) | CellAction::Cas(Value::Text(_), _)) => {
+                self.cell.step(empty, action)
+            }
+            _ => self.cell.step(value, action),
+        };
+        next.filter(|_| fits)
     }
 
     fn describe(&self, value: &Value) -> Value {
@@ -270,6 +285,7 @@ impl Model for Deletes {
     fn precondition(&self, (existed, action): &Self::Action) -> Option<Value> {
         self.cell
             .precondition(action)
+            .filter(|value| Some(value) != self.empty.as_ref())
             .or((*existed == Some(false)).then_some(Value::Nil))
     }
 

@@ -123,7 +123,7 @@ impl<'h> Log<'h> {
         })
     }
 
-    fn events(&self) -> impl Iterator<Item = (i64, &'h Value)> {
+    pub(super) fn events(&self) -> impl Iterator<Item = (i64, &'h Value)> {
         self.polls.iter().flat_map(|poll| poll.records.iter().copied())
     }
 

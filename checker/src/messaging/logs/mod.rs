@@ -194,6 +194,9 @@ fn analyse<T>(
     let deadline = Deadline::new(budget);
     let logs = Logs::of(history, terms, &deadline)?;
     deletes::require_null_events(&logs)?;
+    if terms.poll == WATCH {
+        logs.require_revisions()?;
+    }
     let sends = logs.by_key.values().flat_map(|log| &log.sends);
     let deletes = logs.by_key.values().flat_map(|log| &log.deletes);
     let updates = sends

@@ -147,6 +147,29 @@ impl<'h> Logs<'h> {
         Ok(logs)
     }
 
+    /// # Errors
+    /// If all writes return the same status code, and no event confirms it as a revision.
+    pub(super) fn require_revisions(&self) -> Result<(), String> {
+        let mut results = self
+            .by_key
+            .values()
+            .flat_map(|log| &log.sends)
+            .filter_map(|send| send.offset);
+        let mut events = self.by_key.values().flat_map(Log::events);
+        match results.next() {
+            Some(code @ (0 | 1 | 200..=204))
+                if results.clone().next().is_some()
+                    && results.all(|other| other == code)
+                    && events.all(|(at, _)| at != code) =>
+            {
+                Err(format!(
+                    "every write returned {code}, which may be a status. Record the write's revision, or null"
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The ids of the indeterminate transactions that are the only possible sender of a polled message.
     pub(super) fn visible_transactions(&self) -> FxHashSet<usize> {
         let mut visible = FxHashSet::default();
@@ -168,7 +191,11 @@ impl<'h> Logs<'h> {
 
     /// Adds one of Perjury's operations; none if it has the wrong shape.
     fn add(&mut self, operation: &'h Operation, terms: &Terms) -> Option<()> {
-        let result = is_ok(operation).then_some(&operation.completion.value);
+        let value = &operation.completion.value;
+        // A watch may deliver events before it fails.
+        let has_events =
+            || operation.f.name() == WATCH && records_of(value).is_some_and(|events| !events.is_empty());
+        let result = (is_ok(operation) || has_events()).then_some(value);
         let key = operation.key.clone().unwrap_or_default();
         match (operation.f.name(), &operation.argument) {
             (LOG_TXN, Value::List(steps)) => {
@@ -240,7 +267,10 @@ impl<'h> Logs<'h> {
         if f == terms.send {
             let version = source.completion.version.filter(|_| f == source.f.name());
             let offset = match (result, version) {
-                (Some(Value::Int(offset)), _) if version.is_none() || result != Some(argument) => {
+                (Some(Value::Int(offset)), _)
+                    if version.is_none()
+                        || result != Some(argument) && (terms.poll != WATCH || version == Some(0)) =>
+                {
                     Some(*offset)
                 }
                 (Some(_), Some(version)) => Some(version.try_into().ok()?),

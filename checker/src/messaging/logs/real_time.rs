@@ -166,6 +166,22 @@ impl<'h> ObservedLog<'h> {
         if known.inversions().next().is_some() {
             return Ok(());
         }
+        // The timeline has only the first write of each value. A later one with its revision may be a deduplicated retry.
+        let repeated = self.committed_sends().find(|send| {
+            let before = known.changes[..known.slots(send.source).0].last();
+            before
+                .zip(send.offset)
+                .is_some_and(|(before, own)| own < before.record.offset)
+        });
+        if let Some(send) = repeated {
+            open.note(self.key, || {
+                format!(
+                    "operation {} wrote {} again and returned an old revision",
+                    send.source.id,
+                    short_value(send.message)
+                )
+            });
+        }
         self.find_missed_update(&known, anomalies);
         if let Some(conflict) = self.find_conflicting_result(&known) {
             open.note(self.key, || {

@@ -177,3 +177,16 @@ fn a_batch_that_is_a_set_has_no_order() {
         assert_eq!(finding.verdict, expected, "{removal}");
     }
 }
+
+#[test]
+#[rustfmt::skip]
+fn no_result_of_a_watch_or_a_write_is_dropped_or_misread() {
+    expect_watches("0 write 10 > 2; 0 write 11 > 3", &[
+        ("1 watch 1 ? [[3 11]]; 2 watch 1 > [[2 10] [3 11]]", Invalid, "Missed event"),
+        ("1 watch 1 ? [[2 10]]; 2 watch 1 > [[2 10] [3 11]]", Valid, ""),
+        ("1 write 10 > 2; 2 watch 1 > [[2 10] [3 11]]", Unknown, "old revision"),
+        ("0 write 12 > 1 :version 4; 2 watch 1 > [[2 10] [3 11] [4 12]]", Valid, ""),
+        ("0 write nil > 4; 2 watch 1 > [[2 10] [3 11] [4 nil]]", Unknown, "does not support"),
+    ]);
+    expect_watches("0 write 10 > 200; 0 write 11 > 200", &[("2 watch 1 > [[2 10] [3 11]]", Unknown, "may be a status")]);
+}

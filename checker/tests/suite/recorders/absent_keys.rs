@@ -18,7 +18,8 @@ fn an_event_that_fails_with_not_found_may_be_a_read_of_an_absent_key() {
         "\"rpc error: code = NotFound desc = gone\"",
         "{:type :not-found}",
         ":no-node",
-        "nil :status 404",
+        ":http :status 404",
+        "nil :found false",
     ] {
         assert_eq!(check(&(failed(error) + &stored), "").verdict, Valid, "{error}");
         assert_eq!(
@@ -91,4 +92,20 @@ fn an_absent_key_has_no_version() {
         + &ok(0, "delete", "nil", "nil :version 2")
         + &edn(0, "read", "nil", "fail", "nil :version 0 :error :not-found");
     assert_eq!(check(&events, "").verdict, Valid);
+}
+
+#[test]
+#[rustfmt::skip]
+fn zero_values_keep_their_meaning_in_comparisons_and_deletes() {
+    for (text, options, verdict) in [
+        ("op:cas, value:[0, 1], swapped:true / op:get, value:1, found:true", "--initial 0", Valid),
+        ("op:get, value:0 / op:cas, value:[0, 1], error:NotFound / op:put, value:2", "--initial 0", Valid),
+        ("op:put, value:2 / op:cas, value:[2, 1], error:NotFound", "", Invalid),
+        ("op:append, value:a / op:get, output:a / op:del, output:true / op:get, output:''", "", Valid),
+        ("op:append, value:a / op:get, output:a / op:del, output:true / op:del, output:true", "", Unknown),
+        ("op:put, value:1 / op:cas, value:[1, 2], error:E7, again:true / op:get, value:2", "--mark info:again --mark mismatch:error=E7", Valid),
+    ] {
+        let checked = check(&expand(text), options);
+        assert_eq!(checked.verdict, verdict, "{text}: {}", checked.text);
+    }
 }

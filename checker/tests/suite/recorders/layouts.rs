@@ -36,6 +36,7 @@ pub fn check(file: &str, line: &str) -> Checked {
     }
     let mut context = ReadContext {
         lacks_initial: question.initial.is_none(),
+        initial: question.initial.clone(),
         ..ReadContext::default()
     };
     let read = open_in_context(file.as_bytes(), &options, &mut context).map_err(|error| error.to_string());
@@ -90,6 +91,8 @@ fn common_layouts_need_no_mapping_and_the_inferred_one_changes_nothing() {
         ("PUT / GET, found:true / op:get, key:x, found:false", Invalid),
         ("PUT / GET, found:true / op:get, key:x", Invalid),
         ("PUT / GET / op:get, key:x", Unknown),
+        ("PUT, output:e1 / PUT, output:e2 / GET, read:quorum", Valid),
+        ("PUT / op:get, key:x, found:false, namespace:b", Unknown),
         ("PUT, partition:none / GET, partition:majority", Valid),
         ("PUT / op:put, key:x, value:b, db:1 / GET", Unknown),
         (

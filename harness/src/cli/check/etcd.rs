@@ -36,6 +36,13 @@ impl CheckSettings<'_> {
             let mut checked = self.check_file(reading, notes)?;
             for finding in &mut checked.findings {
                 finding.sentence += KEY_BY_KEY;
+                if finding.verdict == Verdict::Invalid && scope_of(path) == Scope::Client {
+                    *finding = mark_unknown(
+                        finding.clone(),
+                        "this file has only one client; pass the report's directory",
+                    );
+                    checked.anomalies.clear();
+                }
             }
             return Ok(checked);
         }

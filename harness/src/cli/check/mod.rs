@@ -157,6 +157,7 @@ impl<'a> CheckSettings<'a> {
         let is_out_of_memory = || self.memory.is_spent();
         let mut context = ReadContext {
             lacks_initial: self.args.initial.is_none(),
+            initial: self.question.initial.clone(),
             is_out_of_memory: Some(&is_out_of_memory),
             ..ReadContext::default()
         };
@@ -440,7 +441,7 @@ impl<'a> CheckSettings<'a> {
             false => Default::default(),
         };
         if !is_as_promised {
-            let args = stored::restore_options(&record, self.args.clone());
+            let args = stored::restore_options(&record, self.model, self.args.clone());
             let checked = match stored::restore_conventions(&record, &mut reading) {
                 Some(why) if self.model.is_none() => undecided(reading, &why),
                 _ => CheckSettings::new(&args)?.check_file(reading, notes)?,

@@ -84,7 +84,7 @@ impl Model {
     }
 
     /// Whether an option, as [`model_options`] names it, has an effect on this model.
-    fn takes(self, option: &str) -> bool {
+    pub fn takes(self, option: &str) -> bool {
         use ModelName::*;
         use TransactionModel::{Bank, ListAppend, RwRegister};
         let has_value = matches!(

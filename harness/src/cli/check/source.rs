@@ -99,8 +99,12 @@ fn clients_of_etcd(path: &Path) -> Vec<PathBuf> {
     };
     let mut files: Vec<PathBuf> = entries
         .filter_map(|entry| Some(entry.ok()?.path().join("operations.json")))
-        .filter(|file| file.exists())
+        // A compressed file then fails to open, instead of leaving its client out.
+        .filter(|file| file.exists() || file.with_extension("json.gz").exists())
         .collect();
+    if files.iter().any(|file| is_of_etcd_client(file)) {
+        files.retain(|file| is_of_etcd_client(file) || !file.exists());
+    }
     files.sort();
     files
 }

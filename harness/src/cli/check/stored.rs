@@ -8,6 +8,7 @@ use perjury_checker::models::NilRead;
 use perjury_results::TestRecord;
 
 use super::args::CheckArgs;
+use super::model::Model;
 use super::parse_value;
 
 /// The conventions of the file. Options are stored under their flags.
@@ -74,15 +75,13 @@ pub fn restore_conventions(test: &TestRecord, reading: &mut Reading) -> Option<S
     Some(format!("{loss}: {}", test.command))
 }
 
-/// Adds the stored options that were not given again. Another model may not take them.
-pub fn restore_options(test: &TestRecord, mut args: CheckArgs) -> CheckArgs {
+/// Adds the stored options that were not given again. A model that is given gets only those that it takes.
+pub fn restore_options(test: &TestRecord, model: Option<Model>, mut args: CheckArgs) -> CheckArgs {
     fn choice<T: ValueEnum>(name: Option<String>) -> Option<T> {
         T::from_str(&name?, false).ok()
     }
-    let stored = |flag| test.settings.get(flag).cloned();
-    if !test.is_recorded() || args.model.is_some() && args.model != stored("--model") {
-        return args;
-    }
+    let applies = |flag| test.is_recorded() && model.is_none_or(|model| model.takes(flag));
+    let stored = |flag| test.settings.get(flag).filter(|_| applies(flag)).cloned();
     // --isolation selects a model that has levels.
     args.model = args
         .model

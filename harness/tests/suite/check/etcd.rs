@@ -66,3 +66,23 @@ fn a_damaged_file_is_named() {
         assert_exit(&mut perjury(folder.path(), "check run"), code, &[name, words]);
     }
 }
+
+#[test]
+fn a_copied_or_missing_client_is_no_violation() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let (put, get) = OPERATIONS.split_at(OPERATIONS.rfind("{\"ClientId").expect("two records"));
+    for (name, text) in [("client-1", put), ("client-2", get), ("merged", OPERATIONS)] {
+        std::fs::create_dir(folder.path().join(name)).expect("a folder");
+        std::fs::write(folder.path().join(name).join("operations.json"), text).expect("written");
+    }
+    let expect = |arguments, code, word| assert_exit(&mut perjury(folder.path(), arguments), code, &[word]);
+    expect("check .", 0, "clients (2)");
+    expect(
+        "check client-2/operations.json --model versioned-register",
+        2,
+        "only one client",
+    );
+    let file = folder.path().join("client-1/operations.json");
+    std::fs::rename(&file, file.with_extension("json.gz")).expect("renamed");
+    expect("check .", 254, "client-1/operations.json");
+}
