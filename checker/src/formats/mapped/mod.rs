@@ -15,6 +15,7 @@ mod rows;
 mod source;
 mod survey;
 mod times;
+mod unclear_values;
 mod unused;
 
 use std::io::{self, BufRead};
@@ -302,7 +303,7 @@ impl Pass<'_> {
         };
         let (layout, survey) = (self.classifier.layout, self.survey);
         let (initial, about_initial) = initial.map_or((None, None), |(path, value)| {
-            empty_values::confirm_initial(&raw, &path, value)
+            unclear_values::confirm_initial(&raw, &path, value)
         });
         let dequeues = || {
             survey
@@ -346,7 +347,7 @@ impl Pass<'_> {
             .or(self.possible_miss.filter(|_| !has_misses))
             .or(about_values)
             .or(self.zero_ends.doubt())
-            .or_else(|| empty_values::omitted_mismatch(&raw, paths, survey, self.plans));
+            .or_else(|| unclear_values::omitted_mismatch(&raw, paths, survey, self.plans));
         raw.mapped.layout = Some(layout);
         raw.notes.unused_records += self.skipped;
 

@@ -98,6 +98,8 @@ pub(super) struct Logs<'h> {
     has_copied_arguments: bool,
     /// Whether deletes return revisions, as opposed to the number of keys that they removed.
     deletes_return_revisions: bool,
+    /// Whether the writes that have a version all return a status code, so that the version is their revision.
+    writes_return_status: bool,
 }
 
 #[derive(Default)]
@@ -106,6 +108,10 @@ struct Consumer {
     positions: BTreeMap<Key, i64>,
     /// Whether its group may rebalance between any two operations.
     is_subscribed: bool,
+}
+
+fn is_status(result: i64) -> bool {
+    matches!(result, 0 | 1 | 200 | 201 | 204)
 }
 
 impl<'h> Logs<'h> {
@@ -125,6 +131,12 @@ impl<'h> Logs<'h> {
             deletes_return_revisions: history.operations.iter().any(|one| {
                 one.f == Function::Delete && is_ok(one) && matches!(one.completion.value, Value::Int(2..))
             }),
+            writes_return_status: terms.poll == WATCH
+                && history.operations.iter().all(|one| {
+                    let has_version =
+                        one.f == Function::Write && is_ok(one) && one.completion.version > Some(0);
+                    !has_version || matches!(one.completion.value, Value::Int(code) if is_status(code))
+                }),
             ..Logs::default()
         };
         for operation in &history.operations {
@@ -157,8 +169,9 @@ impl<'h> Logs<'h> {
             .filter_map(|send| send.offset);
         let mut events = self.by_key.values().flat_map(Log::events);
         match results.next() {
-            Some(code @ (0 | 1 | 200..=204))
-                if results.clone().next().is_some()
+            Some(code)
+                if is_status(code)
+                    && results.clone().next().is_some()
                     && results.all(|other| other == code)
                     && events.all(|(at, _)| at != code) =>
             {
@@ -263,13 +276,13 @@ impl<'h> Logs<'h> {
         argument: &'h Value,
         result: Option<&'h Value>,
     ) -> Option<()> {
+        let prefers_version = self.writes_return_status && source.completion.version > Some(0);
         let log = self.log(key);
         if f == terms.send {
             let version = source.completion.version.filter(|_| f == source.f.name());
             let offset = match (result, version) {
                 (Some(Value::Int(offset)), _)
-                    if version.is_none()
-                        || result != Some(argument) && (terms.poll != WATCH || version == Some(0)) =>
+                    if version.is_none() || result != Some(argument) && !prefers_version =>
                 {
                     Some(*offset)
                 }

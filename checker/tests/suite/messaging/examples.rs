@@ -186,6 +186,7 @@ fn no_result_of_a_watch_or_a_write_is_dropped_or_misread() {
         ("1 watch 1 ? [[2 10]]; 2 watch 1 > [[2 10] [3 11]]", Valid, ""),
         ("1 write 10 > 2; 2 watch 1 > [[2 10] [3 11]]", Unknown, "old revision"),
         ("0 write 12 > 1 :version 4; 2 watch 1 > [[2 10] [3 11] [4 12]]", Valid, ""),
+        ("0 write 12 > 4 :version 3; 2 watch 1 > [[2 10] [3 11] [4 12]]", Valid, ""),
         ("0 write nil > 4; 2 watch 1 > [[2 10] [3 11] [4 nil]]", Unknown, "does not support"),
     ]);
     expect_watches("0 write 10 > 200; 0 write 11 > 200", &[("2 watch 1 > [[2 10] [3 11]]", Unknown, "may be a status")]);
