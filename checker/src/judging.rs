@@ -445,7 +445,7 @@ impl<'a> Interpretation<'a> {
         if let Some(model) = self.result_model {
             return model.classify(self.history, &meaning, self.options);
         }
-        if let Some(finding) = self.check_concatenation(nil_read) {
+        if let Some(finding) = self.check_strings(nil_read) {
             return finding;
         }
         let finding = self.model.classify(self.history, &meaning, self.options);

@@ -134,12 +134,17 @@ impl Interpretation<'_> {
         other.unwrap_or(finding)
     }
 
-    /// Checks a file whose appends concatenate strings. The models would turn an absent key into a list.
-    pub(super) fn check_concatenation(&self, nil_read: NilRead) -> Option<Classified> {
-        let applies = matches!(self.model, ModelName::AppendList | ModelName::KeyValue)
-            && self.reading.format.is_some()
-            && concatenates(self.history);
-        applies.then(|| self.check_with_zero(&Value::from(""), nil_read))
+    /// Checks a file in which an absent key equals `""`.
+    pub(super) fn check_strings(&self, nil_read: NilRead) -> Option<Classified> {
+        use ModelName::{AppendList, CasRegister, KeyValue, Register};
+        let (format, empty) = (self.reading.format?, Value::from(""));
+        // The models would turn an absent key into a list.
+        let appends = matches!(self.model, AppendList | KeyValue) && concatenates(self.history);
+        // An empty cell stands for both.
+        let is_table = matches!(self.model, CasRegister | KeyValue | Register)
+            && format == FileFormat::Csv
+            && self.question.initial.as_ref() == Some(&empty);
+        (appends || is_table).then(|| self.check_with_zero(&empty, nil_read))
     }
 
     fn check_with_zero(&self, zero: &Value, nil_read: NilRead) -> Classified {
@@ -181,6 +186,13 @@ impl Interpretation<'_> {
             matches!(value, Value::Text(text) if text.is_empty()) || has_deletes && **value == Value::Int(0)
         };
         let zero = operations.iter().filter_map(result).find(is_zero)?;
+        let option = match self.model_options(NilRead::Absent).initial {
+            None => "--initial null",
+            Some(initial) if initial != Value::Nil && has_deletes && self.question.nil_read.is_none() => {
+                "--nil-read absent"
+            }
+            Some(_) => return None,
+        };
         let shows_other_meaning = |one: &Operation| match one.f {
             Function::Write => one.argument == *zero,
             Function::Cas => elements_of(&one.argument).last() == Some(zero),
@@ -192,7 +204,6 @@ impl Interpretation<'_> {
                 .reading
                 .format
                 .is_some_and(|format| format != FileFormat::Operations)
-            && self.model_options(NilRead::Absent).initial.is_none()
             && !operations.iter().any(shows_other_meaning);
         if !applies || self.check_with_zero(zero, NilRead::Absent).verdict == Verdict::Invalid {
             return None;
@@ -207,7 +218,7 @@ impl Interpretation<'_> {
         };
         let reason = format!(
             "reads return {zero}, which was never written. If that stands for an absent key, {advice}. If not, pass \
-             --initial null for this violation: {}",
+             {option} for this violation: {}",
             finding.sentence.trim_end_matches('.')
         );
         Some(mark_unknown(finding.finding.clone(), &reason).into())

@@ -109,3 +109,12 @@ fn zero_values_keep_their_meaning_in_comparisons_and_deletes() {
         assert_eq!(checked.verdict, verdict, "{text}: {}", checked.text);
     }
 }
+
+#[test]
+fn an_initial_zero_may_also_stand_for_an_absent_key() {
+    let table = "client,op,value,start,end\n0,get,,1,2\n0,put,a,3,4\n0,get,a,5,6\n";
+    assert_eq!(check(table, "--initial '\"\"' --nil-read absent").verdict, Valid);
+    let events = ok(0, "write", "1", "1") + &ok(0, "delete", "nil", "nil") + &ok(0, "read", "nil", "0");
+    assert!(check(&events, "--initial 0").text.contains("--nil-read absent"));
+    assert_eq!(check(&events, "--initial 0 --nil-read absent").verdict, Invalid);
+}

@@ -15,6 +15,7 @@ use super::parse_value;
 const INITIAL: &str = "initial";
 const NIL_READ: &str = "nil-read";
 const SPLIT_BY_KEY: &str = "split-by-key";
+const TABLE: &str = "table";
 const AMBIGUOUS_ORDER: &str = "ambiguous-order";
 
 pub fn name_of(choice: impl ValueEnum) -> Option<String> {
@@ -35,6 +36,7 @@ pub fn settings(args: &CheckArgs, reading: &Reading, is_unknown: bool) -> BTreeM
             flag(reading.format == Some(FileFormat::EtcdOperations)),
         ),
         (AMBIGUOUS_ORDER, flag(is_unknown && reading.in_order.is_some())),
+        (TABLE, flag(reading.format == Some(FileFormat::Csv))),
         ("--model", args.model.clone()),
         ("--initial", args.initial.clone()),
         ("--nil-read", args.nil_read.and_then(name_of)),
@@ -61,6 +63,7 @@ pub fn restore_conventions(test: &TestRecord, reading: &mut Reading) -> Option<S
         .get(NIL_READ)
         .map(|_| NilRead::Absent)
         .or(reading.nil_read);
+    reading.format = settings.get(TABLE).map(|_| FileFormat::Csv).or(reading.format);
     let losses = [
         (
             SPLIT_BY_KEY,

@@ -177,6 +177,11 @@ fn a_stored_history_keeps_its_verdict() {
     let unordered = "{:process 0 :type :ok :f :read :value 1}\n{:process 1 :type :ok :f :write :value 1}\n";
     for (text, options, code) in [
         (mismatch, "", 1),
+        (
+            "op,value,start,end\nget,,1,2\nput,a,3,4\n".to_owned(),
+            " --initial \"\" --nil-read absent",
+            0,
+        ),
         (stale("null"), " --isolation serializable", 0),
         (stale("0"), " --isolation serializable --initial 0", 0),
         (unordered.to_owned(), "", 2),
