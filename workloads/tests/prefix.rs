@@ -246,7 +246,8 @@ impl Run {
 fn no_legal_history_is_rejected_and_sequential_ones_are_decided_exactly() {
     for name in WORKLOADS {
         let mut counts = BTreeMap::new();
-        for seed in 0..size(300, 6_000) {
+        // With the last seed, a value survives one failure and not the next, after a lost delete.
+        for seed in (0..size(300, 6_000)).chain([2_481]) {
             let overlap = seed % 3;
             let run = Run::random(name, seed, 1 + seed % 2, overlap);
             let failures = Vec::from_iter(run.history.faults.iter().map(|event| event.index));

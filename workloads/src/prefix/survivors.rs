@@ -180,7 +180,7 @@ impl Survivors {
                     if !self.is_evidence(read) {
                         continue;
                     }
-                    match self.explain_nil(of_key, read) {
+                    match self.explain_nil(operations, of_key, read) {
                         Some((earlier, deletes)) if deletes.is_empty() => {
                             return Some(Miss { key, earlier, read });
                         }
@@ -196,16 +196,24 @@ impl Survivors {
     /// The last operation before a read after which its key had a value, and the deletes that may lie between the two.
     fn explain_nil<'h>(
         &self,
+        operations: &[Operation],
         of_key: &[&'h Operation],
         read: &Operation,
     ) -> Option<(&'h Operation, Vec<&'h Operation>)> {
+        // On a single node, a delete that was lost before a read of a surviving value cannot return.
+        let saw_survivor = |one: &Operation| {
+            let mut writers = reads(one)
+                .into_iter()
+                .filter_map(|(key, value)| self.writer(key, value));
+            !self.is_cluster && writers.any(|id| self.is_kept(&operations[id], read.returned()))
+        };
         let earlier = of_key.iter().rfind(|one| {
             one.returned() < read.invoked.index
                 && writes(one)
                     .iter()
                     .chain(&reads(one))
                     .any(|(_, value)| **value != Value::Nil)
-                && self.is_kept(one, read.returned())
+                && (self.is_kept(one, read.returned()) || saw_survivor(one))
         })?;
         let deletes = of_key.iter().copied().filter(|one| {
             one.f == Function::Delete
