@@ -2,11 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use super::{History, Key, Operation, Outcome, Value};
+use super::{Function, History, Key, Operation, Outcome, Value};
 
 /// Whether an operation succeeded.
 pub fn is_ok(operation: &Operation) -> bool {
     operation.completion.outcome == Outcome::Ok
+}
+
+/// The value that a successful read returned.
+pub(crate) fn read_value(operation: &Operation) -> Option<&Value> {
+    (operation.f == Function::Read && is_ok(operation)).then_some(&operation.completion.value)
 }
 
 /// The elements of a list; any other value has none.

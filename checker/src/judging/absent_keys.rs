@@ -5,16 +5,12 @@ use std::borrow::Cow;
 use super::Interpretation;
 use crate::anomaly::Classified;
 use crate::formats::{FileFormat, Reading, reports_absent_key};
-use crate::history::access::{elements_of, first_acknowledgements, is_ok};
+use crate::history::access::{elements_of, first_acknowledgements, is_ok, read_value};
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::models::{ModelName, ModelOptions, NilRead};
 use crate::recorded::mark_unknown;
 use crate::verdict::Verdict;
 use crate::words::sanitize;
-
-fn result(one: &Operation) -> Option<&Value> {
-    (one.f == Function::Read && is_ok(one)).then_some(&one.completion.value)
-}
 
 /// Whether it appends strings and reads strings.
 pub(super) fn concatenates(history: &History) -> bool {
@@ -25,7 +21,7 @@ pub(super) fn concatenates(history: &History) -> bool {
         .filter(|one| one.f == Function::Append)
         .peekable();
     let mut results = operations
-        .filter_map(result)
+        .filter_map(read_value)
         .filter(|value| **value != Value::Nil)
         .peekable();
     appends.peek().is_some()
@@ -43,7 +39,7 @@ fn replace_absence<'h>(history: &'h History, zero: &Value, nil_read: NilRead) ->
             (delete.f, delete.argument) = (Function::Write, zero.clone());
         } else if let (Function::Cas, [Value::Nil, new]) = (&one.f, elements_of(&one.argument)) {
             copy.to_mut().operations[at].argument = vec![zero.clone(), new.clone()].into();
-        } else if result(one) == Some(&Value::Nil) && nil_read == NilRead::Absent {
+        } else if read_value(one) == Some(&Value::Nil) && nil_read == NilRead::Absent {
             copy.to_mut().operations[at].completion.value = zero.clone();
         }
         if one.completion.observed == Some(Value::Nil) {
@@ -108,7 +104,13 @@ pub(super) fn check_missing_object(
     reading: &Reading,
     check: impl Fn(&Reading) -> Classified,
 ) -> Option<Classified> {
-    let empty = match reading.history.operations.iter().filter_map(result).next_back()? {
+    let empty = match reading
+        .history
+        .operations
+        .iter()
+        .filter_map(read_value)
+        .next_back()?
+    {
         _ if reading.nil_read.is_some() => return None,
         Value::Int(_) => Value::Int(0),
         _ => Value::from(Vec::new()),
@@ -185,7 +187,7 @@ impl Interpretation<'_> {
         let is_zero = |value: &&Value| {
             matches!(value, Value::Text(text) if text.is_empty()) || has_deletes && **value == Value::Int(0)
         };
-        let zero = operations.iter().filter_map(result).find(is_zero)?;
+        let zero = operations.iter().filter_map(read_value).find(is_zero)?;
         let option = match self.model_options(NilRead::Absent).initial {
             None => "--initial null",
             Some(initial) if initial != Value::Nil && has_deletes && self.question.nil_read.is_none() => {
@@ -196,7 +198,7 @@ impl Interpretation<'_> {
         let shows_other_meaning = |one: &Operation| match one.f {
             Function::Write => one.argument == *zero,
             Function::Cas => elements_of(&one.argument).last() == Some(zero),
-            _ => result(one) == Some(&Value::Nil),
+            _ => read_value(one) == Some(&Value::Nil),
         };
         let applies = matches!(self.model, CasRegister | KeyValue | Register | VersionedRegister)
             && self.result_model.is_none()

@@ -10,6 +10,7 @@ use crate::formats::options::same_name;
 use crate::formats::scan::Datum;
 use crate::formats::values::{elements, quote, to_text};
 use crate::formats::{RawHistory, ReadOptions};
+use crate::history::access::read_value;
 use crate::history::{Function, Operation, Outcome, Value};
 
 /// Stand-ins for the result of a read that found nothing, and for a value that the record lacks. [`resolve`] replaces them.
@@ -30,11 +31,6 @@ pub(super) fn written(operation: &Operation) -> Option<&Value> {
         Function::Cas => elements(&operation.argument).last(),
         _ => None,
     }
-}
-
-pub(super) fn result(operation: &Operation) -> Option<&Value> {
-    (operation.f == Function::Read && operation.completion.outcome == Outcome::Ok)
-        .then_some(&operation.completion.value)
 }
 
 /// How a file records its values.
@@ -81,7 +77,7 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
     let operations = &raw.sequenced.history.operations;
     let (writes, reads) = (
         operations.iter().filter_map(written),
-        operations.iter().filter_map(result),
+        operations.iter().filter_map(read_value),
     );
     let has_appends = operations.iter().any(|one| one.f == Function::Append);
     let has_lists = reads.clone().any(|value| matches!(value, Value::List(_)));
@@ -159,7 +155,7 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
     } else {
         let read = operations
             .iter()
-            .find(|one| !omitted_is_zero && result(one).is_some_and(|value| is(value, OMITTED)));
+            .find(|one| !omitted_is_zero && read_value(one).is_some_and(|value| is(value, OMITTED)));
         read.map(|read| {
             let doubt = Doubt::new(
                 line(read),

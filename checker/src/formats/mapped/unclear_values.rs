@@ -3,7 +3,7 @@
 use rustc_hash::FxHashSet;
 
 use super::doubt::Doubt;
-use super::empty_values::{Conventions, is, is_empty, result, written};
+use super::empty_values::{Conventions, is, is_empty, written};
 use super::names::{self, Flag};
 use super::paths::Paths;
 use super::plan::{Plan, Use};
@@ -13,7 +13,7 @@ use crate::formats::fields::{Role, argument};
 use crate::formats::marks::{Meaning, Signal};
 use crate::formats::scan::Datum;
 use crate::formats::values::{entries, quote, to_text};
-use crate::history::access::first_acknowledgements;
+use crate::history::access::{first_acknowledgements, read_value};
 use crate::history::{Function, Operation, Outcome, Value};
 
 /// The first read whose result may be the recorder's way to say "not found" or "failed".
@@ -37,7 +37,7 @@ pub(super) fn unclear_result(raw: &RawHistory, file: &Conventions, states_absenc
     };
     let filled_at = first_acknowledgements(operations.iter().filter(|one| written(one).is_some()));
     operations.iter().find_map(|read| {
-        let value = result(read).filter(|value| !is_empty(value))?;
+        let value = read_value(read).filter(|value| !is_empty(value))?;
         let is_unwritten = !values.contains(value) && !is(value, "");
         let may_be_initial =
             file.lacks_initial && filled_at.get(&read.key).is_none_or(|at| read.invoked.index < *at);
@@ -119,7 +119,11 @@ pub(super) fn omitted_mismatch(
     if is_stated || is_marked || !(1..paths.all.len()).any(omits_false) {
         return None;
     }
-    let read = FxHashSet::from_iter(operations.iter().filter_map(|one| Some((&one.key, result(one)?))));
+    let read = FxHashSet::from_iter(
+        operations
+            .iter()
+            .filter_map(|one| Some((&one.key, read_value(one)?))),
+    );
     let put = FxHashSet::from_iter(
         operations
             .iter()
@@ -181,7 +185,7 @@ pub(super) fn confirm_initial(raw: &RawHistory, path: &str, value: Value) -> (Op
             Function::Read | Function::Write | Function::Cas | Function::Delete
         )
     });
-    let mut results = operations.iter().filter_map(result);
+    let mut results = operations.iter().filter_map(read_value);
     let is_plausible = value == Value::Int(0) || results.clone().any(|result| *result == value);
     if are_registers && is_plausible && !results.any(is_empty) {
         return (Some(value), None);

@@ -96,7 +96,6 @@ struct CheckSettings<'a> {
     /// The model that `--model` names.
     model: Option<Model>,
     question: Question,
-    results: Option<Results>,
     transactions: transactions::TransactionOptions,
     mapping: Mapping,
     read_options: ReadOptions,
@@ -146,7 +145,6 @@ impl<'a> CheckSettings<'a> {
                 nil_read: args.nil_read.map(Into::into),
                 keys: args.keys.map(Into::into),
             },
-            results: args.results.map(Into::into),
             mapping,
             read_options,
             memory: MemoryMonitor::new(args.memory_limit),
@@ -398,7 +396,7 @@ impl<'a> CheckSettings<'a> {
                 self.file_result(model, finding, reading, began)
             }
             Model::Object(_) => {
-                match judging::classify(&reading, &self.question, self.results, &self.build_options()) {
+                match judging::classify(&reading, &self.question, self.results(), &self.build_options()) {
                     Ok((finding, read_as)) => FileResult {
                         read_as,
                         ..self.file_result(model, finding, reading, began)
@@ -421,7 +419,7 @@ impl<'a> CheckSettings<'a> {
         let choices = Choices {
             is_named: self.model.is_some(),
             initial,
-            results: self.results,
+            results: self.results(),
         };
         let options = self.build_options();
         Ok(judging::check_reading(reading, |reading| {
@@ -533,6 +531,10 @@ impl<'a> CheckSettings<'a> {
             took: began.elapsed(),
             ..FileResult::default()
         }
+    }
+
+    fn results(&self) -> Option<Results> {
+        self.args.results.map(Into::into)
     }
 
     fn build_options(&self) -> Options {
