@@ -184,6 +184,7 @@ pub mod judging;
 pub mod leases;
 pub mod levels;
 pub mod linearizability;
+mod lost_write;
 pub mod mentions;
 #[doc(hidden)]
 pub mod messaging;

@@ -5,6 +5,8 @@ use crate::words;
 
 const MAX_FAULT_CHARS: usize = 220;
 
+const LONG_OUTAGE_NS: u64 = 5_000_000_000;
+
 /// The sentence about the longest outage, if writes were attempted.
 pub(crate) fn describe_outage(evidence: &Evidence) -> Option<String> {
     let outage = evidence.verdict.as_ref()?.availability.longest_outage?;
@@ -13,6 +15,17 @@ pub(crate) fn describe_outage(evidence: &Evidence) -> Option<String> {
         words::duration(outage.lasted_ns),
         words::format_moment(outage.at)
     ))
+}
+
+/// The end of a valid run's headline, if an outage took much of the run.
+pub(crate) fn describe_long_outage(evidence: &Evidence) -> Option<String> {
+    let outage = evidence.verdict.as_ref()?.availability.longest_outage?;
+    (outage.lasted_ns >= LONG_OUTAGE_NS.max(evidence.end() / 4)).then(|| {
+        format!(
+            ", but an outage left no successful write for {}",
+            words::duration(outage.lasted_ns)
+        )
+    })
 }
 
 /// One sentence for each failover that did not happen.

@@ -1,5 +1,7 @@
 //! The one-line headline of a run, and the details that are shown below it.
 
+use std::collections::BTreeMap;
+
 use perjury_checker::transactions::{IsolationLevel, Phenomenon};
 use perjury_checker::{Finding, Verdict, Witness};
 use perjury_verdict::{RunOutcome, SystemFailure, VerdictRecord};
@@ -9,7 +11,7 @@ use crate::crash_states::Crashes;
 use crate::evidence::Evidence;
 use crate::loss::Loss;
 use crate::witness::{culprit, violation_of};
-use crate::words;
+use crate::{availability, words};
 
 /// The maximum length of the text that a headline and its details are taken from.
 pub(crate) const MAX_HEADLINE_CHARS: usize = 1_000;
@@ -127,6 +129,11 @@ impl Headline {
                 .into_iter()
                 .chain(crashes)
                 .chain(details.into_iter().flatten())
+                .chain(
+                    verdict
+                        .iter()
+                        .flat_map(|verdict| describe_allowed(&verdict.allowed_failures())),
+                )
                 .collect(),
         }
     }
@@ -136,6 +143,18 @@ impl Headline {
         let lines = std::iter::once(&self.line).chain(&self.details);
         lines.map(String::as_str).collect::<Vec<_>>().join("\n")
     }
+}
+
+/// One sentence for each kind of failure that was allowed.
+pub(crate) fn describe_allowed(counts: &BTreeMap<String, u64>) -> Vec<String> {
+    let describe = |(what, count): (&String, &u64)| {
+        format!(
+            "Allowed {}: {}.",
+            words::plural(*count, "time"),
+            words::sanitize(what, MAX_HEADLINE_CHARS)
+        )
+    };
+    counts.iter().map(describe).collect()
 }
 
 impl Evidence {
@@ -259,6 +278,7 @@ fn describe_valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
     let images = evidence.crash_search().map_or(String::new(), |search| {
         format!(" and {}", words::plural(search.images, "crash image"))
     });
+    let conditions = availability::describe_long_outage(evidence).unwrap_or(conditions);
     format!("No violations found in {operations}{images}{conditions}.")
 }
 
@@ -505,10 +525,19 @@ fn describe_undecided(verdict: &VerdictRecord) -> String {
         return words::sanitize(&finding.sentence, MAX_HEADLINE_CHARS);
     }
     match verdict.coverage.missing.first() {
-        Some(missing) if !verdict.excused.is_empty() => format!(
-            "The evidence is inconclusive: {}",
-            words::sanitize(missing, MAX_HEADLINE_CHARS)
-        ),
+        Some(missing)
+            if verdict.open_excuses().next().is_some()
+                || verdict
+                    .coverage
+                    .gap_kinds
+                    .first()
+                    .is_some_and(|kind| kind.is_suspicious()) =>
+        {
+            format!(
+                "The evidence is inconclusive: {}",
+                words::sanitize(missing, MAX_HEADLINE_CHARS)
+            )
+        }
         Some(missing) => format!(
             "Coverage was too low for a verdict: {}",
             words::sanitize(missing, MAX_HEADLINE_CHARS)

@@ -20,8 +20,8 @@ pub use crash_states::{CRASH_STATES, HuntCrashStates, shapes_tried};
 pub use folder::HuntFolder;
 pub use perjury_workloads::CrashStateCounts;
 
-/// The version of the kinds of failure. Version 0 has their former kinds.
-pub const KINDS_VERSION: u32 = 1;
+/// The version of the kinds of failure. Version 0 has their former kinds, and version 1 calls the lost write of a register a stale read.
+pub const KINDS_VERSION: u32 = 2;
 
 /// The contents of `hunt.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -63,6 +63,8 @@ pub struct HuntRecord {
     pub kinds_version: u32,
     /// The excused failures that no run with less load has settled, by kind.
     pub excused: Vec<RunGroup>,
+    /// How often each kind of failure was allowed, with the reason.
+    pub allowed: BTreeMap<String, u64>,
     /// What was not checked because of known anomalies, and in how many runs.
     pub unchecked: BTreeMap<String, u64>,
     /// The assertions that have to be reached or to hold sometimes, and did so in no run.

@@ -1,5 +1,6 @@
 //! The result of running a regression file, for the terminal, JUnit and GitHub.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 
 use perjury_verdict::regression::{MAX_MISS_PROBABILITY, Rate};
@@ -8,6 +9,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::folder::RunFolder;
 use crate::github::escape_markdown;
+use crate::headline::describe_allowed;
 use crate::words::{plural, sanitize};
 
 const MAX_LINE_CHARS: usize = 2_000;
@@ -35,6 +37,8 @@ pub struct RegressionResult {
     pub reason: Option<String>,
     /// That run.
     pub kept: Option<RunFolder>,
+    /// How often each kind of failure was allowed, with the reason.
+    pub allowed: BTreeMap<String, u64>,
 }
 
 impl RegressionResult {
@@ -79,6 +83,7 @@ impl RegressionResult {
             lines.extend(self.strength());
         }
         lines.extend(self.reason.clone());
+        lines.extend(describe_allowed(&self.allowed));
         lines.extend(
             self.kept
                 .iter()
@@ -118,7 +123,7 @@ impl RegressionResult {
             "file": self.file, "failure": self.failure, "reproduced": self.reproduced,
             "outcome": self.outcome, "exit_code": self.exit_code(),
             "required": self.required, "passed": self.passed, "runs": self.runs, "miss_probability": miss,
-            "found": self.found, "reason": self.reason,
+            "found": self.found, "reason": self.reason, "allowed": self.allowed,
             "folder": self.kept.as_ref().map(|run| run.path().display().to_string()),
         })
     }

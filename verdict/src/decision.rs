@@ -13,6 +13,7 @@ use crate::data::REPLICA_STATE;
 use crate::exit;
 use crate::failure::Failure;
 use crate::harness_error::{HarnessError, HarnessErrorKind};
+use crate::incident::Incident;
 use crate::observations::Observations;
 use crate::output::CrashName;
 use crate::output::FirstPanic;
@@ -20,9 +21,11 @@ use crate::record::{
     Excused, LIVENESS, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure, SystemFailureKind, VerdictFields,
     VerdictRecord,
 };
-use crate::rules::{Effect, Excuse, REQUIREMENTS, find_excuse};
+use crate::requirements::REQUIREMENTS;
+use crate::rules::{Effect, Excuse, find_excuse};
 use crate::suspect::{Class, Suspect};
 use crate::traces::INVARIANTS;
+use crate::words::first_line;
 
 /// The verdict of a test. Only [`decide`] makes one, and it cannot be changed:
 ///
@@ -93,6 +96,9 @@ pub fn decide(run: &Observations, mut checked: Checked) -> Summary {
     for finding in checked.findings {
         summary.add_finding(run, finding, &checked.anomalies);
     }
+    for incident in &run.incidents {
+        summary.add_incident(run, incident);
+    }
     if let Some(folder) = run
         .full_disk
         .as_ref()
@@ -154,12 +160,12 @@ impl SummaryFields {
 
     fn add_harness_errors(&mut self, run: &Observations) {
         for error in &run.harness_errors {
-            match find_excuse(&Suspect::new(run, Class::HarnessTimeout)).filter(|_| error.kind.is_timeout()) {
-                Some((rule, reason)) => {
-                    self.apply(rule, &reason, error.message.clone());
+            match excuse(&Suspect::new(run, Class::HarnessTimeout)).filter(|_| error.kind.is_timeout()) {
+                Some((rule, excused)) => {
+                    self.apply(rule, &excused.reason, error.message.clone());
                     self.excused.push(Excused {
                         harness_error: Some(error.clone()),
-                        ..Excused::new(rule.kind, reason)
+                        ..excused
                     });
                 }
                 None => self.harness_errors.push(error.clone()),
@@ -182,11 +188,11 @@ impl SummaryFields {
                 _ => None,
             };
             let record = record_failure(&failure, name);
-            if let Some((rule, reason)) = excuse {
-                self.apply(rule, &reason, record.reason.clone());
+            if let Some((rule, excused)) = excuse {
+                self.apply(rule, &excused.reason, record.reason.clone());
                 self.excused.push(Excused {
                     failure: Some(record),
-                    ..Excused::new(rule.kind, reason)
+                    ..excused
                 });
             } else {
                 self.failures.push(failure);
@@ -198,28 +204,52 @@ impl SummaryFields {
     fn add_finding(&mut self, run: &Observations, finding: Finding, all_anomalies: &[Anomaly]) {
         let anomalies = anomalies_of([&finding], all_anomalies);
         let class = (finding.verdict == Verdict::Invalid).then(|| Class::of_finding(&finding, &anomalies));
-        let Some((rule, reason)) = class.and_then(|class| find_excuse(&Suspect::new(run, class))) else {
+        let Some((rule, excused)) = class.and_then(|class| excuse(&Suspect::new(run, class))) else {
             self.anomalies.extend(anomalies);
             return self.findings.push(finding);
         };
         if rule.effect == Effect::HarnessError {
-            self.apply(rule, &reason, finding.sentence.clone());
+            self.apply(rule, &excused.reason, finding.sentence.clone());
         }
-        let sentence = explain(&reason, &finding.sentence);
+        let sentence = explain(&excused.reason, &finding.sentence);
         let unknown = Finding::new(&finding.property, Verdict::Unknown, sentence, &finding.method);
         self.findings
             .push(unknown.with_evidence(finding.operations, Vec::new()));
         self.excused.push(Excused {
             finding: Some(finding),
             anomalies,
-            ..Excused::new(rule.kind, reason)
+            ..excused
+        });
+    }
+
+    fn add_incident(&mut self, run: &Observations, incident: &Incident) {
+        let Incident {
+            failure,
+            finding,
+            anomalies,
+            ..
+        } = incident.clone();
+        let Some((rule, excused)) = excuse(&Suspect::of_incident(run, incident)) else {
+            self.system_failures.extend(failure);
+            self.anomalies.extend(anomalies);
+            return self.findings.extend(finding);
+        };
+        let texts = failure.iter().map(|one| &one.reason);
+        for text in texts.chain(finding.iter().map(|one| &one.sentence)) {
+            self.apply(rule, &excused.reason, first_line(text));
+        }
+        self.excused.push(Excused {
+            failure,
+            finding,
+            anomalies,
+            ..excused
         });
     }
 
     /// Records what an excused failure becomes.
     fn apply(&mut self, rule: &Excuse, reason: &str, failure: String) {
         match rule.effect {
-            Effect::Ignored | Effect::RecordedHarnessError => {}
+            Effect::Ignored | Effect::Allowed | Effect::RecordedHarnessError => {}
             Effect::Gap(kind) => self
                 .coverage
                 .add_gaps([Gap::new(kind, format!("{failure}; {reason}"))]),
@@ -246,18 +276,31 @@ fn explain(reason: &str, failure: &str) -> String {
     )
 }
 
-type FoundExcuse = Option<(&'static Excuse, String)>;
+type FoundExcuse = Option<(&'static Excuse, Excused)>;
+
+/// The rule that excuses a failure, and its record without the failure itself.
+fn excuse(suspect: &Suspect<'_>) -> FoundExcuse {
+    let (rule, reason) = find_excuse(suspect)?;
+    let excused = Excused {
+        is_allowed: rule.effect == Effect::Allowed,
+        is_unresolved: rule.leaves_unresolved(suspect),
+        ..Excused::new(rule.kind, reason)
+    };
+    Some((rule, excused))
+}
 
 /// A failure with its excuse. Nodes that did not recover are grouped by theirs, since the excuse of one does not cover another.
 fn split_by_excuse(run: &Observations, failure: &Failure) -> Vec<(Failure, FoundExcuse)> {
-    let excuse_of = |node| find_excuse(&Suspect::of_failure(run, failure, node));
+    let excuse_of = |node| excuse(&Suspect::of_failure(run, failure, node));
     let &Failure::DidNotRecover { ref nodes, limit_ms } = failure else {
         return vec![(failure.clone(), excuse_of(None))];
     };
     let mut groups = BTreeMap::new();
     for node in nodes {
         let excuse = excuse_of(Some(node.0));
-        let kind = excuse.as_ref().map(|(rule, _)| rule.kind);
+        let kind = excuse
+            .as_ref()
+            .map(|(rule, excused)| (rule.kind, excused.is_unresolved));
         groups
             .entry(kind)
             .or_insert((Vec::new(), excuse))
@@ -282,7 +325,15 @@ impl Summary {
             .recovery
             .iter()
             .filter(|one| one.after.is_some() || has_failed(one.node));
-        let is_open = self.failures.is_empty() && self.excused.iter().any(|one| one.failure.is_some());
+        let is_open = self.failures.is_empty()
+            && self
+                .excused
+                .iter()
+                .any(|one| one.failure.is_some() && !one.is_allowed)
+            || self
+                .failures
+                .iter()
+                .any(|failure| matches!(failure, Failure::Degraded { .. }));
         let recovery = (!run.recovery.is_empty() && !is_open).then(|| RecoveryRecord {
             limit_ns: run.test.recovery_limit_ms.saturating_mul(1_000_000),
             nodes: nodes.clone().map(|one| (one.node, one.after)).collect(),
@@ -352,11 +403,13 @@ fn withdraw_unfounded_passes(mut verdict: VerdictFields) -> VerdictFields {
 }
 
 /// `name` is that of a crash, if the environment has examined it.
-fn record_failure(failure: &Failure, name: Option<&CrashName>) -> SystemFailure {
+pub(crate) fn record_failure(failure: &Failure, name: Option<&CrashName>) -> SystemFailure {
     let (kind, at, node) = match failure {
         Failure::NodeDied { node, at, .. } => (SystemFailureKind::Crash, *at, Some(*node)),
         Failure::NeverServed { .. } => (SystemFailureKind::NeverAvailable, 0, None),
-        Failure::DidNotRecover { .. } => (SystemFailureKind::NotRecovered, 0, None),
+        Failure::DidNotRecover { .. } | Failure::Degraded { .. } => {
+            (SystemFailureKind::NotRecovered, 0, None)
+        }
         Failure::DidNotRejoin { .. } => (SystemFailureKind::NotRejoined, 0, None),
         Failure::FinalReadsFailed { .. } => (SystemFailureKind::FinalReadsFailed, 0, None),
         Failure::NoWriteAccepted { .. } => (SystemFailureKind::NoWriteAccepted, 0, None),

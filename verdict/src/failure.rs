@@ -58,6 +58,23 @@ pub enum Failure {
         /// The error of the last one.
         error: String,
     },
+    /// After the last write, a request kept failing more often than it had before the faults.
+    Degraded {
+        /// The node; `None` if one node would have been enough.
+        node: Option<Node>,
+        /// The request's function.
+        f: String,
+        /// How many succeeded.
+        served: u64,
+        /// How many there were.
+        requests: u64,
+        /// The share that had succeeded at this node or a peer, in percent.
+        earlier_percent: u64,
+        /// The limit, in milliseconds.
+        limit_ms: u64,
+        /// The last error.
+        error: String,
+    },
     /// Writes failed for longer than the system guarantees.
     Outage {
         /// The longest outage.
@@ -109,6 +126,20 @@ impl fmt::Display for Failure {
             Failure::NoWriteAccepted { limit_ms, error } => write!(
                 f,
                 "the cluster served reads, but accepted no write within {limit_ms} ms, although no fault was active: {error}"
+            ),
+            Failure::Degraded {
+                node,
+                f: function,
+                served,
+                requests,
+                earlier_percent,
+                limit_ms,
+                error,
+            } => write!(
+                f,
+                "{} did not recover: {served} of {requests} {function} requests succeeded in {limit_ms} ms without a fault, \
+                 against {earlier_percent}% earlier: {error}",
+                node.map_or("the cluster".to_owned(), |node| node.to_string())
             ),
             Failure::Outage { outage, limit_ms } => write!(
                 f,

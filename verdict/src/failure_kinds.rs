@@ -3,6 +3,8 @@
 mod counting;
 pub mod hidden;
 
+use std::collections::BTreeMap;
+
 use perjury_checker::{Finding, Verdict};
 use perjury_workloads::{Anomaly, AnomalyKind, GapKind};
 
@@ -12,6 +14,13 @@ pub use counting::{CountedFailure, CountedRun, RunClass, count_run};
 
 /// The kind of a crash without a signature.
 pub const CRASH: &str = "node crashed";
+
+/// The kind that a lost write of a register had up to version 1 of the kinds, if `kind` is that of a lost write.
+pub fn as_stale_read(kind: &str) -> Option<String> {
+    let property = kind.strip_suffix(AnomalyKind::LostWrite.name()?)?;
+    let is_register = ["linearizability: ", "regularity: "].contains(&property);
+    is_register.then_some(property.to_owned() + AnomalyKind::StaleRead.name()?)
+}
 
 /// One failure of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +46,11 @@ impl NamedFailure {
     /// Whether this is its kind, or was in earlier versions.
     pub fn is_named(&self, kind: &str) -> bool {
         self.kind == kind || self.former_kind.as_deref() == Some(kind)
+    }
+
+    fn with_excuse(mut self, why: &Excused) -> Self {
+        self.description = format!("{}; {}", self.description.trim_end_matches('.'), why.reason);
+        self
     }
 
     /// The name of the signal, if it is a crash that has no other signature.
@@ -75,21 +89,55 @@ impl VerdictRecord {
 
     /// Whether it has a failure of this kind, which may be a general kind or that of an earlier version.
     pub fn has_failure(&self, kind: &str) -> bool {
-        self.failure_kinds().iter().any(|own| own == kind)
-            || self.failures().iter().any(|own| own.is_named(kind))
+        let is_kind = |own: &String| own == kind || as_stale_read(own).is_some_and(|former| former == kind);
+        self.failure_kinds().iter().any(is_kind) || self.failures().iter().any(|own| own.is_named(kind))
     }
 
-    /// The failures that were excused, each with its excuse.
+    /// The excused failures that keep the run from being valid, each with its excuse.
     pub fn excused_failures(&self) -> Vec<(NamedFailure, &Excused)> {
-        let mut failures = Vec::new();
-        for excused in &self.excused {
-            let anomalies = excused.anomalies.iter();
-            let anomalies =
-                anomalies.filter_map(|one| Some(self.name_anomaly(excused.finding.as_ref()?, one)));
-            let named = anomalies.chain(excused.failure.as_ref().and_then(name_failure));
-            failures.extend(named.map(|failure| (failure, excused)));
+        let named = |excused| self.name_excused(excused).map(move |failure| (failure, excused));
+        self.open_excuses().flat_map(named).collect()
+    }
+
+    /// How often each kind of failure was allowed. The keys have the kind and the reason.
+    pub fn allowed_failures(&self) -> BTreeMap<String, u64> {
+        let mut counts = BTreeMap::new();
+        for excused in self.excused.iter().filter(|one| one.is_allowed) {
+            for failure in self.name_excused(excused) {
+                let line = match excused.failure.as_ref().and_then(|one| one.kind) {
+                    // The kinds of missed deadlines say too little.
+                    Some(SystemFailureKind::Crash) | None => {
+                        first_line(&format!("{}; {}", failure.kind, excused.reason))
+                    }
+                    Some(_) => excused.reason.clone(),
+                };
+                *counts.entry(line).or_default() += 1;
+            }
         }
-        failures
+        counts
+    }
+
+    /// The signs of a bug that other runs do not make up for, each described with the reason why it is not proven.
+    pub fn unresolved_failures(&self) -> Vec<NamedFailure> {
+        let excused = self.excused_failures().into_iter();
+        let excused = excused.filter(|(_, why)| why.is_unresolved);
+        let gaps = self.coverage.gap_kinds.iter().zip(&self.coverage.missing);
+        let gaps = gaps.filter(|(kind, _)| {
+            matches!(
+                kind,
+                GapKind::LastingErrors | GapKind::FailedKeyTrial | GapKind::StrayValue
+            )
+        });
+        excused
+            .map(|(failure, why)| failure.with_excuse(why))
+            .chain(gaps.filter_map(|(kind, text)| Some(NamedFailure::new(name_gap(kind)?, first_line(text)))))
+            .collect()
+    }
+
+    fn name_excused(&self, excused: &Excused) -> impl Iterator<Item = NamedFailure> {
+        let anomalies = excused.anomalies.iter();
+        let anomalies = anomalies.filter_map(|one| Some(self.name_anomaly(excused.finding.as_ref()?, one)));
+        anomalies.chain(excused.failure.as_ref().and_then(name_failure))
     }
 
     fn name_anomaly(&self, finding: &Finding, anomaly: &Anomaly) -> NamedFailure {
@@ -140,10 +188,9 @@ impl VerdictRecord {
     }
 
     fn doubt_with(&self, gap: Option<&GapKind>) -> Option<String> {
-        let gap = || Some(serde_json::to_value(gap?).ok()?.as_str()?.replace('-', " "));
         self.open_check()
             .map(|finding| format!("{} is unknown", finding.property))
-            .or_else(gap)
+            .or_else(|| name_gap(gap?))
     }
 
     /// What failed, in words that are the same for another run with the same kind of failure. The headline's kind is first.
@@ -166,7 +213,11 @@ impl VerdictRecord {
     }
 }
 
-fn name_failure(failure: &SystemFailure) -> Option<NamedFailure> {
+fn name_gap(kind: &GapKind) -> Option<String> {
+    Some(serde_json::to_value(kind).ok()?.as_str()?.replace('-', " "))
+}
+
+pub(crate) fn name_failure(failure: &SystemFailure) -> Option<NamedFailure> {
     let mut named = NamedFailure::new(describe_failure(failure).next()?, first_line(&failure.reason));
     named.former_kind = failure.former_signature.as_deref().map(|former| match former {
         "" => CRASH.to_owned(),
@@ -189,7 +240,7 @@ fn describe_failure(failure: &SystemFailure) -> impl Iterator<Item = String> {
 }
 
 /// `linearizability: stale read`, `strict-serializable: G-single (realtime)`.
-fn describe(anomaly: &Anomaly) -> String {
+pub(crate) fn describe(anomaly: &Anomaly) -> String {
     let property = &anomaly.property;
     match (anomaly.kind.name(), anomaly.signature.as_deref()) {
         (Some(name), Some(signature)) => format!("{property}: {name} ({signature})"),

@@ -3,7 +3,7 @@
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 //!
 //! A run records [`Observations`] and excuses nothing. [`decide`] turns them and the checkers' findings into a [`Summary`], by
-//! the tables in `rules.rs`. Its stored form is the [`VerdictRecord`]. No other crate can make or change either.
+//! the tables in `rules.rs` and `requirements.rs`. Its stored form is the [`VerdictRecord`]. No other crate can make or change either.
 
 mod availability;
 mod checked;
@@ -13,6 +13,7 @@ pub mod exit;
 mod failure;
 pub mod failure_kinds;
 mod harness_error;
+mod incident;
 pub mod load;
 mod messages;
 mod migration;
@@ -22,6 +23,7 @@ pub mod output;
 mod record;
 pub mod regression;
 pub mod requests;
+mod requirements;
 mod rules;
 mod suspect;
 mod traces;
@@ -33,11 +35,13 @@ pub use decision::{Summary, SummaryFields, decide};
 pub use failure::Failure;
 pub use failure_kinds::NamedFailure;
 pub use harness_error::{HarnessError, HarnessErrorKind};
+pub use incident::{Circumstance, Doubt, DoubtKind, Incident};
 pub use messages::{Fate, Message, Messages};
 pub use migration::{migrate_verdict, redecide};
 pub use notice::{ClusterView, FaultEffect, FaultRecord, Notice, Phase};
 pub use observations::{
-    DiskConflict, DiskConflictKind, Migrated, Observations, TestFacts, UnreadableResponses,
+    DiskConflict, DiskConflictKind, Migrated, Observations, QuietOperations, ResendCounts, TestFacts,
+    UnreadableResponses,
 };
 pub use record::{
     ExcuseKind, Excused, LIVENESS, PROTOCOL, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure,

@@ -12,6 +12,7 @@ use crate::checked::Checked;
 use crate::data::DataChecks;
 use crate::failure::Failure;
 use crate::harness_error::HarnessError;
+use crate::incident::{Doubt, Incident};
 use crate::load::{LoadSample, describe_overload};
 use crate::notice::Phase;
 use crate::output::NodeOutput;
@@ -39,6 +40,12 @@ pub struct Observations {
     pub coverage: Coverage,
     /// Unexpected exits and missed deadlines, whatever caused them.
     pub failures: Vec<Failure>,
+    /// The failures after which the test went on, in any phase and on any of its clusters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub incidents: Vec<Incident>,
+    /// What else may explain the run's failures.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub doubts: Vec<Doubt>,
     /// Harness errors, including failures to set up the cluster.
     pub harness_errors: Vec<HarnessError>,
     /// Probes, final reads and other requests, by node.
@@ -55,6 +62,12 @@ pub struct Observations {
     pub tried_write: bool,
     /// Whether the cluster accepted it.
     pub accepted_write: bool,
+    /// How an external system served while no fault was active.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quiet_operations: Option<QuietOperations>,
+    /// Set if an idempotent operation succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resends: Option<ResendCounts>,
     /// Failovers, and the longest outage.
     pub availability: Availability,
     /// Whether writes kept failing at healthy nodes throughout an outage that exceeded `max_outage`.
@@ -102,6 +115,9 @@ pub struct TestFacts {
     /// The nodes that serve no clients, such as a service's store. Their share of the requests goes to other nodes.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub backends: BTreeSet<Node>,
+    /// Whether it is a service on a store, and its file declares neither a leader nor a failover.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_stateless_service: bool,
     /// Whether a system file describes the system.
     pub is_external: bool,
     /// The time that the cluster has to recover, in milliseconds.
@@ -117,6 +133,28 @@ pub struct TestFacts {
     /// Whether it is a recording or a restart for crash states, which is too short to reach every assertion.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_short: bool,
+}
+
+/// The operations of the main phase that met no fault. Aborts, and failures at other nodes than one that served, are left out.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuietOperations {
+    /// How many succeeded.
+    pub succeeded: u64,
+    /// How many failed or were indeterminate.
+    pub failed: u64,
+    /// The error of the last of those.
+    pub error: String,
+}
+
+/// The evidence that operations are idempotent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ResendCounts {
+    /// The resends that got a response.
+    pub answered: u64,
+    /// Those of them whose operation began before a restart.
+    pub after_restart: u64,
+    /// Whether the cluster served again after a restart in the main phase, so that there could be such a resend.
+    pub has_restart: bool,
 }
 
 /// The responses to one function that the system file or its driver could not interpret.

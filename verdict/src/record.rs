@@ -171,6 +171,11 @@ impl VerdictRecord {
         }
     }
 
+    /// The excused failures that keep the run from being valid.
+    pub fn open_excuses(&self) -> impl Iterator<Item = &Excused> {
+        self.excused.iter().filter(|one| !one.is_allowed)
+    }
+
     /// The first finding that is invalid.
     pub fn violation(&self) -> Option<&Finding> {
         self.findings
@@ -275,6 +280,12 @@ pub struct Excused {
     /// The failure, if it is a timeout of the harness.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub harness_error: Option<HarnessError>,
+    /// Whether the run can be valid in spite of it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_allowed: bool,
+    /// Whether it is likely enough to be a bug that other runs do not make up for it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_unresolved: bool,
 }
 
 impl Excused {
@@ -286,6 +297,8 @@ impl Excused {
             finding: None,
             anomalies: Vec::new(),
             harness_error: None,
+            is_allowed: false,
+            is_unresolved: false,
         }
     }
 }
@@ -295,9 +308,23 @@ impl Excused {
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "the table of rules explains them")]
 pub enum ExcuseKind {
+    LostStore,
+    MayCrash,
+    FixedKeys,
+    AbsentKey,
+    Follower,
+    StartedAlone,
+    DisturbedRestart,
+    OtherRestart,
     SafetyOnly,
     DiskFailed,
     FullDisk,
+    NeedsReboot,
+    SharedSlots,
+    OldMessages,
+    IncompleteImage,
+    DoubtfulImage,
+    NotRepeated,
     OutsideDisk,
     CommandInterrupted,
     DaemonKilled,
@@ -316,6 +343,7 @@ pub enum ExcuseKind {
     OutageNotProven,
     LargeValues,
     Overload,
+    PartlyRecovered,
     /// A kind that a later version wrote.
     #[serde(other)]
     Other,

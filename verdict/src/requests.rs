@@ -27,7 +27,9 @@ const MAX_ENTRIES: usize = 500;
 pub enum Stage {
     /// While the cluster started.
     Start,
-    /// Just after that, before any fault.
+    /// In the trial of fresh keys.
+    Trial,
+    /// In the first moments of the main phase, before any fault.
     Healthy,
     /// In the rest of the main phase.
     Main,
@@ -39,6 +41,8 @@ pub enum Stage {
     Control,
     /// As the write that follows the final reads.
     LastWrite,
+    /// After that write, to see whether each node serves as well as it did.
+    Comparison,
 }
 
 /// How a request ended.
@@ -163,6 +167,21 @@ impl Exchange {
         }
     }
 
+    /// The status code that its error begins with.
+    fn status(&self) -> Option<u16> {
+        self.error_words().find_map(|word| word.parse().ok())
+    }
+
+    /// Whether the node reported an error of its own that is neither temporary nor classified by the file, such as HTTP's 500.
+    pub fn is_server_error(&self) -> bool {
+        self.ending == Ending::Info && self.contact == Contact::Responded && self.status() >= Some(500)
+    }
+
+    /// Whether the node served it. A failed precondition is a result too.
+    pub fn is_served(&self) -> bool {
+        matches!(self.ending, Ending::Ok | Ending::Mismatch)
+    }
+
     /// Its words, with a leading status code but without names, addresses and other numbers.
     fn error_words(&self) -> impl Iterator<Item = &str> {
         let words = self.error_start().into_iter().enumerate();
@@ -183,14 +202,13 @@ impl Exchange {
 
     /// Whether it is a rejection that differs from `other` at most in its message.
     fn has_form_of(&self, other: &Exchange) -> bool {
-        let status = |one: &Exchange| one.error_words().find_map(|word| word.parse::<u16>().ok());
         self.may_be_rejection()
-            && (self.ending, self.contact, status(self)) == (other.ending, other.contact, status(other))
+            && (self.ending, self.contact, self.status()) == (other.ending, other.contact, other.status())
             && (self.has_response() || self.is_as_fast_as(other))
     }
 
     /// Whether it is the same rejection as `other`.
-    pub(crate) fn repeats(&self, other: &Exchange) -> bool {
+    pub fn repeats(&self, other: &Exchange) -> bool {
         self.has_form_of(other) && self.has_error_of(other)
     }
 }
@@ -209,6 +227,9 @@ pub struct Requests {
     pub early_rejections: Vec<Exchange>,
     /// The final reads that last failed at a node, and not as at a healthy follower, each with the time of its first failure.
     pub failing_reads: BTreeMap<Node, BTreeMap<String, u64>>,
+    /// By function and node: how many requests were served before any fault, and how many there were.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub before_faults: BTreeMap<String, BTreeMap<Node, (u64, u64)>>,
 }
 
 impl Requests {
@@ -259,6 +280,29 @@ impl Requests {
         self.of(stage)
             .filter(|one| one.node == node)
             .max_by_key(|one| one.last_at)
+    }
+
+    /// The share of a function's requests that the best node served, before the faults or in the whole main phase. It errs on
+    /// the low side if there were few.
+    pub fn earlier_share(&self, f: &str) -> f64 {
+        let mut in_main: BTreeMap<Node, (u64, u64)> = BTreeMap::new();
+        let earlier = self.of(Stage::Healthy).chain(self.of(Stage::Main));
+        for one in earlier.filter(|one| one.f.as_deref() == Some(f)) {
+            let (served, all) = in_main.entry(one.node).or_default();
+            (*served, *all) = (*served + one.count * u64::from(one.is_served()), *all + one.count);
+        }
+        let counts = self.before_faults.get(f).into_iter().chain([&in_main]).flatten();
+        let shares = counts.map(|(_, (served, all))| *served as f64 / (*all + 2) as f64);
+        shares.fold(0.0, f64::max)
+    }
+
+    /// Counts a request from before any fault.
+    pub fn count_early(&mut self, new: &Exchange) {
+        if let Some(f) = &new.f {
+            let nodes = self.before_faults.entry(f.clone()).or_default();
+            let (served, all) = nodes.entry(new.node).or_default();
+            (*served, *all) = (*served + u64::from(new.is_served()), *all + 1);
+        }
     }
 
     /// Adds a request from before any fault to the early rejections, if it is one.
@@ -325,7 +369,8 @@ impl Requests {
         };
         let is_familiar = self.of(Stage::Healthy).any(|healthy| probe.repeats(healthy));
         if probe.has_response() {
-            return is_familiar || passed_ready_check || probe.ending == Ending::Fail;
+            return is_familiar
+                || (passed_ready_check || probe.ending == Ending::Fail) && self.may_name_new_leader(probe);
         }
         let successes = self.exchanges.iter().filter(|one| one.ending == Ending::Ok);
         let is_quick = successes
@@ -333,6 +378,21 @@ impl Requests {
             .is_some_and(|best| probe.is_as_fast_as(best));
         // A refused connection is quick too, and `ready` may use another port.
         (is_familiar || self.has_new_hint(probe)) && (passed_ready_check || is_quick)
+    }
+
+    /// Whether a rejection differs from a healthy one only in its message, the leader has changed, and all followers agree on it.
+    fn may_name_new_leader(&self, probe: &Exchange) -> bool {
+        let healthy = || self.of(Stage::Healthy).filter(|one| one.f.is_none());
+        let was_follower =
+            |leader: &Exchange| healthy().any(|one| one.node == leader.node && !one.is_served());
+        let others = self
+            .of(Stage::Recovery)
+            .filter_map(|one| self.last(Stage::Recovery, one.node));
+        healthy().any(|other| probe.has_form_of(other))
+            && self.successes(Stage::Recovery).any(was_follower)
+            && others
+                .filter(|other| other.has_form_of(probe))
+                .all(|other| probe.repeats(other))
     }
 
     /// Whether a definite failure begins like a healthy rejection, and another node gives it too, as after a change of leader.

@@ -1,29 +1,32 @@
-//! The rules of the verdict. A failure counts unless one of [`EXCUSES`] covers it, and a run without a failure is valid only if
-//! it meets [`REQUIREMENTS`]. The manual's tables are generated from both.
+//! The rules of the verdict. A failure counts unless one of them covers it. The manual's tables are generated from them.
 
 use std::collections::BTreeSet;
 
-use perjury_nemesis::{Node, list_nodes};
+use perjury_nemesis::list_nodes;
 use perjury_workloads::GapKind;
 
+use crate::failure::Failure;
 use crate::harness_error::HarnessErrorKind;
+use crate::incident::{Circumstance, DoubtKind};
 use crate::observations::{DiskConflictKind, Observations};
 use crate::record::ExcuseKind;
 use crate::requests::{Contact, Ending, Exchange, Stage};
+use crate::requirements::{REQUIREMENTS, nodes_of, reason};
 use crate::suspect::Class::{self, *};
 use crate::suspect::Suspect;
-use crate::words::plural;
 
 /// Values up to this size do not explain a timeout or a full store.
 const SMALL_VALUE_SIZE: u32 = 4096;
 
-/// One unreadable response is tolerated per this many successes, since faults can cause some.
-const SUCCESSES_PER_UNREADABLE: u64 = 10;
+/// A request is known to work if this share of it succeeded, in percent.
+const RELIABLE_PERCENT: u64 = 80;
 
 /// What an excused failure becomes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     Ignored,
+    /// It is counted in every summary, and does not change the verdict.
+    Allowed,
     /// An unknown verdict, reported as a coverage gap.
     Gap(GapKind),
     /// An unknown verdict, reported as the property `liveness`.
@@ -43,14 +46,131 @@ pub(crate) struct Excuse {
     applies: fn(&Suspect<'_>) -> Option<String>,
 }
 
+impl Excuse {
+    /// Whether the failure that it excuses is likely enough to be a bug that a search must not pass.
+    pub fn leaves_unresolved(&self, suspect: &Suspect<'_>) -> bool {
+        use ExcuseKind::*;
+        match self.kind {
+            _ if !matches!(self.effect, Effect::Gap(_)) => false,
+            IncompleteImage => false,
+            DoubtfulImage | NotRepeated | OtherRestart | PartlyRecovered => true,
+            MayBeFollower => suspect.all_attempts(Exchange::has_response),
+            NeverWorked | SameWhenHealthy | LeaderReads => suspect.all_attempts(Exchange::is_server_error),
+            _ => matches!(suspect.class, Anomaly | Crash | Output),
+        }
+    }
+}
+
 const NOT_SHOWN: Effect = Effect::Gap(GapKind::RecoveryNotShown);
 
+const NO_CRASH_STATE: Effect = Effect::Gap(GapKind::CrashStatesNotChecked);
+
 const ANY_FAILURE: &[Class] = &[
-    Anomaly, Crash, Output, NotReady, Probe, FinalReads, LastWrite, Outage, Divergence,
+    Anomaly, Crash, Output, NotReady, Probe, FinalReads, LastWrite, Degraded, Outage, Divergence,
 ];
 
-/// The first that applies is used.
-static EXCUSES: [Excuse; 21] = [
+/// The rules for incidents. The first that applies is used.
+static INCIDENT_EXCUSES: [Excuse; 8] = [
+    Excuse {
+        kind: ExcuseKind::LostStore,
+        covers: &[Crash],
+        when: "A service exited during a fault at itself or at something that it uses, or within `start_timeout` after it, and not by a segmentation fault.",
+        effect: Effect::Allowed,
+        applies: |it| {
+            reason(
+                it.happened(Circumstance::ServiceFault) && !it.is_memory_fault(),
+                "a service may exit after a fault at itself or its store, and is restarted",
+            )
+        },
+    },
+    Excuse {
+        kind: ExcuseKind::MayCrash,
+        covers: &[Crash],
+        when: "A fault [allowed the node to fail](#output-during-a-fault).",
+        effect: Effect::Allowed,
+        applies: |it| {
+            reason(
+                it.happened(Circumstance::CrashingFault),
+                "a fault allowed the node to exit",
+            )
+        },
+    },
+    Excuse {
+        kind: ExcuseKind::FixedKeys,
+        covers: &[Anomaly, Crash, Output],
+        when: "It happened in the [trial](../guides/load.md#fresh-keys) of a store with fixed keys.",
+        effect: Effect::Allowed,
+        applies: |it| {
+            reason(
+                it.happened(Circumstance::FixedKeys),
+                "that was in the trial of fresh keys, and ordinary keys worked",
+            )
+        },
+    },
+    Excuse {
+        kind: ExcuseKind::AbsentKey,
+        covers: &[FinalReads],
+        when: "The write of a fresh key was not acknowledged, and its reads got that write's rejection, or one of the healthy cluster.",
+        effect: Effect::Allowed,
+        applies: |it| {
+            reason(
+                it.happened(Circumstance::AbsentKey),
+                "the final read of a key that need not exist got a rejection that the store gave earlier",
+            )
+        },
+    },
+    Excuse {
+        kind: ExcuseKind::Follower,
+        covers: &[NotReady],
+        when: "A node gave only server errors, from before the first fault to the end, while another one served. Some followers do that.",
+        effect: Effect::Allowed,
+        applies: |it| {
+            reason(
+                it.happened(Circumstance::Follower),
+                "a node gave only server errors, and counts as a follower",
+            )
+        },
+    },
+    Excuse {
+        kind: ExcuseKind::StartedAlone,
+        covers: &[Crash, Output],
+        when: "A node was started on an image without its peers, and it was no segmentation fault. The whole cluster then starts on that image.",
+        effect: Effect::Allowed,
+        applies: |it| {
+            reason(
+                it.happened(Circumstance::StartedAlone) && !it.is_memory_fault(),
+                "the node was started on an image without its peers",
+            )
+        },
+    },
+    Excuse {
+        kind: ExcuseKind::DisturbedRestart,
+        covers: ANY_FAILURE,
+        when: "`overload` or `needs-reboot` excused it in a restart on an image, which was then repeated.",
+        effect: Effect::Allowed,
+        applies: |it| {
+            reason(
+                it.happened(Circumstance::DisturbedRestart),
+                "a restart on an image failed because of the machine, and was repeated",
+            )
+        },
+    },
+    Excuse {
+        kind: ExcuseKind::OtherRestart,
+        covers: ANY_FAILURE,
+        when: "It happened in another restart on an image than the stored one, and was not confirmed.",
+        effect: NO_CRASH_STATE,
+        applies: |it| {
+            reason(
+                it.happened(Circumstance::OtherRestart) || it.happened(Circumstance::StartedAlone),
+                "that was in another restart on an image, and is not confirmed",
+            )
+        },
+    },
+];
+
+/// The rules for all other failures. The first that applies is used.
+static EXCUSES: [Excuse; 28] = [
     Excuse {
         kind: ExcuseKind::SafetyOnly,
         covers: &[NotReady, Probe, FinalReads, LastWrite],
@@ -74,11 +194,53 @@ static EXCUSES: [Excuse; 21] = [
     Excuse {
         kind: ExcuseKind::FullDisk,
         covers: &[
-            Crash, Output, NotReady, Probe, FinalReads, LastWrite, Outage, Divergence,
+            Crash, Output, NotReady, Probe, FinalReads, LastWrite, Degraded, Outage, Divergence,
         ],
         when: "The control node's disk was full.",
         effect: Effect::HarnessError,
         applies: |it| reason(it.run.full_disk.is_some(), "the control node's disk was full"),
+    },
+    Excuse {
+        kind: ExcuseKind::NeedsReboot,
+        covers: ANY_FAILURE,
+        when: "A node could not start on an image for a reason that a reboot removes, such as a port or a process id that is in use.",
+        effect: Effect::RecordedHarnessError,
+        applies: |it| it.doubt(DoubtKind::NeedsReboot),
+    },
+    Excuse {
+        kind: ExcuseKind::SharedSlots,
+        covers: &[Anomaly],
+        when: "In the trial, one fresh key had the value of another, and `--fresh-keys on` was not given.",
+        effect: Effect::Gap(GapKind::FailedKeyTrial),
+        applies: |it| it.doubt(DoubtKind::SharedSlots),
+    },
+    Excuse {
+        kind: ExcuseKind::OldMessages,
+        covers: &[Anomaly],
+        when: "A queue began with a message that this run had not sent, and then delivered some that it had.",
+        effect: Effect::Gap(GapKind::OldData),
+        applies: |it| it.doubt(DoubtKind::OldMessages),
+    },
+    Excuse {
+        kind: ExcuseKind::IncompleteImage,
+        covers: ANY_FAILURE,
+        when: "The image is known to lack some of the system's state.",
+        effect: NO_CRASH_STATE,
+        applies: |it| it.doubt(DoubtKind::IncompleteImage),
+    },
+    Excuse {
+        kind: ExcuseKind::DoubtfulImage,
+        covers: ANY_FAILURE,
+        when: "Restarts use files outside the image that changed during the recording, or the last image fails too.",
+        effect: NO_CRASH_STATE,
+        applies: |it| it.doubt(DoubtKind::DoubtfulImage),
+    },
+    Excuse {
+        kind: ExcuseKind::NotRepeated,
+        covers: ANY_FAILURE,
+        when: "A restart on an image failed without an anomaly and did not fail again, or its confirmation was interrupted.",
+        effect: NO_CRASH_STATE,
+        applies: |it| it.doubt(DoubtKind::NotRepeated),
     },
     Excuse {
         kind: ExcuseKind::OutsideDisk,
@@ -97,7 +259,7 @@ static EXCUSES: [Excuse; 21] = [
     Excuse {
         kind: ExcuseKind::DaemonKilled,
         covers: &[
-            Crash, Output, NotReady, Probe, FinalReads, LastWrite, Outage, Divergence,
+            Crash, Output, NotReady, Probe, FinalReads, LastWrite, Degraded, Outage, Divergence,
         ],
         when: "A process that a command had left running died with a simulated disk.",
         effect: Effect::Gap(GapKind::DiskConflict),
@@ -105,7 +267,7 @@ static EXCUSES: [Excuse; 21] = [
     },
     Excuse {
         kind: ExcuseKind::DriverSilent,
-        covers: &[Probe, FinalReads, LastWrite],
+        covers: &[Probe, FinalReads, LastWrite, Degraded],
         when: "The driver reported on no attempt, or not on the last one at some node, and there is no lasting error.",
         effect: Effect::Gap(GapKind::DriverTimeout),
         applies: |it| {
@@ -120,7 +282,9 @@ static EXCUSES: [Excuse; 21] = [
     },
     Excuse {
         kind: ExcuseKind::FaultNotUndone,
-        covers: &[NotReady, Probe, FinalReads, LastWrite, Outage, Divergence],
+        covers: &[
+            NotReady, Probe, FinalReads, LastWrite, Degraded, Outage, Divergence,
+        ],
         when: "A fault may not have been undone.",
         effect: Effect::Gap(GapKind::FaultNotUndone),
         applies: |it| {
@@ -137,7 +301,7 @@ static EXCUSES: [Excuse; 21] = [
     },
     Excuse {
         kind: ExcuseKind::Unreadable,
-        covers: &[FinalReads, LastWrite],
+        covers: &[FinalReads, LastWrite, Degraded],
         when: "The response to an attempt could not be interpreted.",
         effect: Effect::Gap(GapKind::UnreadableResponses),
         applies: |it| {
@@ -153,8 +317,8 @@ static EXCUSES: [Excuse; 21] = [
         applies: |it| {
             reason(
                 it.run.requests.may_be_follower(it.node?),
-                "that may be a rejection, but no healthy follower gave it. If it is normal, add `ready` under [node] or \
-                 `fail` under [client]; a driver should set `responded`",
+                "that may be a rejection, but no healthy follower gave it. If it only names a new leader, add `ready` under \
+                 [node] or `fail` under [client]; a driver should set `responded`",
             )
         },
     },
@@ -247,7 +411,7 @@ static EXCUSES: [Excuse; 21] = [
     },
     Excuse {
         kind: ExcuseKind::DamagedData,
-        covers: &[LastWrite],
+        covers: &[LastWrite, Degraded],
         when: "A fault damaged a node's data.",
         effect: NOT_SHOWN,
         applies: |it| {
@@ -295,7 +459,7 @@ static EXCUSES: [Excuse; 21] = [
     },
     Excuse {
         kind: ExcuseKind::LargeValues,
-        covers: &[FinalReads, LastWrite],
+        covers: &[FinalReads, LastWrite, Degraded],
         when: "Values exceed 4 KiB, and there is no lasting error for a result of a size that was served before.",
         effect: NOT_SHOWN,
         applies: |it| {
@@ -313,6 +477,7 @@ static EXCUSES: [Excuse; 21] = [
             Probe,
             FinalReads,
             LastWrite,
+            Degraded,
             Outage,
             Divergence,
             HarnessTimeout,
@@ -328,119 +493,54 @@ static EXCUSES: [Excuse; 21] = [
             reason(it.lasting_errors().next().is_none(), &text)
         },
     },
-];
-
-pub(crate) struct Requirement {
-    /// The evidence, for the manual.
-    needs: &'static str,
-    pub gap: GapKind,
-    /// Whether it applies only to an external system, and only if no failure or interruption explains what is missing.
-    pub needs_complete_run: bool,
-    /// What is missing.
-    pub missing: fn(&Observations) -> Vec<String>,
-}
-
-pub(crate) static REQUIREMENTS: [Requirement; 5] = [
-    Requirement {
-        needs: "At most about a tenth of a function's responses are unreadable, and none because of a mistake in the system file.",
-        gap: GapKind::UnreadableResponses,
-        needs_complete_run: false,
-        missing: |run| {
-            let lines = run.unreadable.iter().filter_map(|(f, responses)| {
-                let successes = run.coverage.functions.get(f).map_or(0, |counts| counts.ok);
-                let are_many = responses.count > successes / SUCCESSES_PER_UNREADABLE + 1;
-                let (count, why) = (plural(responses.count, "response"), &responses.example);
-                (responses.is_systematic || are_many)
-                    .then(|| format!("{count} to {f} could not be interpreted: {why}"))
-            });
-            lines.collect()
-        },
-    },
-    Requirement {
-        needs: "Each node with undamaged data was ready, and served a probe or rejected it as a healthy follower does.",
-        gap: GapKind::RecoveryNotShown,
-        needs_complete_run: true,
-        missing: |run| {
-            let has_recovered = |node: &Node| {
-                run.recovery
-                    .iter()
-                    .any(|one| one.node == *node && one.evidence.is_some())
-                    && run.requests.last(Stage::Recovery, *node).is_some()
-                    && run.requests.successes(Stage::Recovery).next().is_some()
-            };
-            let nodes = nodes_of(run).filter(|node| !has_recovered(node));
-            nodes
-                .map(|node| format!("the recovery of {node} was not observed"))
-                .collect()
-        },
-    },
-    Requirement {
-        needs: "All final reads succeeded.",
-        gap: GapKind::CutShort,
-        needs_complete_run: true,
-        missing: |run| Vec::from_iter(reason(!run.has_final_reads, "the final reads are incomplete")),
-    },
-    Requirement {
-        needs: "No final read had to go to another node, except after the rejection of a healthy follower.",
-        gap: GapKind::RecoveryNotShown,
-        needs_complete_run: false,
-        missing: |run| {
-            let requests = &run.requests;
-            let lines = nodes_of(run).filter(|_| run.has_final_reads).filter_map(|node| {
-                let (read, _) = requests.failing_reads.get(&node)?.first_key_value()?;
-                let failed = requests
-                    .of(Stage::FinalRead)
-                    .filter(|one| one.node == node && one.ending != Ending::Ok);
-                let error = failed.max_by_key(|one| one.count).map_or("", |one| &one.error);
-                Some(format!(
-                    "the final read of {read} kept failing at {node}: {error}"
-                ))
-            });
-            lines.collect()
-        },
-    },
-    Requirement {
-        needs: "The cluster accepted a write after the final reads, if the workload writes.",
-        gap: GapKind::RecoveryNotShown,
-        needs_complete_run: true,
-        missing: |run| {
-            let is_shown = run.accepted_write && run.requests.successes(Stage::LastWrite).next().is_some();
-            Vec::from_iter(reason(
-                run.tried_write && !is_shown,
-                "no write was accepted at the end",
-            ))
+    Excuse {
+        kind: ExcuseKind::PartlyRecovered,
+        covers: &[Degraded],
+        when: "Some of the requests succeeded, timed out or got a temporary error, or many had failed earlier too.",
+        effect: NOT_SHOWN,
+        applies: |it| {
+            let is_total = matches!(
+                it.failure,
+                Some(Failure::Degraded {
+                    served: 0,
+                    earlier_percent: RELIABLE_PERCENT..,
+                    ..
+                })
+            );
+            let is_lasting = |one: &&Exchange| one.contact == Contact::Responded && one.is_prompt();
+            reason(
+                !is_total || !it.attempts.iter().all(is_lasting),
+                "it may be slow to recover, or limit its rate",
+            )
         },
     },
 ];
-
-fn reason(holds: bool, text: &str) -> Option<String> {
-    holds.then(|| text.to_owned())
-}
 
 fn disk_conflict(run: &Observations, kind: DiskConflictKind) -> Option<String> {
     let conflict = run.disk_conflicts.iter().find(|one| one.kind == kind)?;
     Some(conflict.message.clone())
 }
 
-/// The nodes that have to recover.
-fn nodes_of(run: &Observations) -> impl Iterator<Item = Node> {
-    (1..=run.test.nodes)
-        .map(Node)
-        .filter(|node| !run.damaged.contains(node))
-}
-
 /// The rule that excuses a failure, with its explanation.
 pub(crate) fn find_excuse(suspect: &Suspect<'_>) -> Option<(&'static Excuse, String)> {
-    let mut rules = EXCUSES.iter().filter(|rule| rule.covers.contains(&suspect.class));
+    let table: &[Excuse] = match suspect.incident {
+        Some(_) => &INCIDENT_EXCUSES,
+        None => &EXCUSES,
+    };
+    let mut rules = table.iter().filter(|rule| rule.covers.contains(&suspect.class));
     rules.find_map(|rule| Some((rule, (rule.applies)(suspect)?)))
 }
 
 /// The excuses as a Markdown table, and the requirements as a list.
 pub fn describe_rules() -> [String; 2] {
-    let excuses = EXCUSES.iter().map(|rule| {
-        let covers = Vec::from_iter(rule.covers.iter().map(|class| class.name())).join(", ");
+    let excuses = INCIDENT_EXCUSES.iter().chain(&EXCUSES).map(|rule| {
+        let covers = match rule.covers == ANY_FAILURE {
+            true => "any failure".to_owned(),
+            false => Vec::from_iter(rule.covers.iter().map(|class| class.name())).join(", "),
+        };
         let result = match rule.effect {
             Effect::Ignored => "ignored",
+            Effect::Allowed => "allowed",
             Effect::Gap(_) | Effect::UnknownLiveness => "unknown",
             Effect::HarnessError | Effect::RecordedHarnessError => "harness error",
         };

@@ -6,7 +6,9 @@ use perjury_workloads::{Anomaly, AnomalyKind};
 
 use crate::data::REPLICA_STATE;
 use crate::failure::Failure;
+use crate::incident::{Circumstance, DoubtKind, Incident};
 use crate::observations::Observations;
+use crate::record::SystemFailureKind;
 use crate::requests::{Contact, Ending, Exchange, Requests, Stage};
 use crate::traces::INVARIANTS;
 
@@ -26,6 +28,7 @@ pub(crate) enum Class {
     Probe,
     FinalReads,
     LastWrite,
+    Degraded,
     Outage,
     Divergence,
     HarnessTimeout,
@@ -53,6 +56,7 @@ impl Class {
             Class::Probe => "probe",
             Class::FinalReads => "final reads",
             Class::LastWrite => "last write",
+            Class::Degraded => "degraded",
             Class::Outage => "outage",
             Class::Divergence => "divergence",
             Class::HarnessTimeout => "harness timeout",
@@ -64,6 +68,7 @@ pub(crate) struct Suspect<'a> {
     pub run: &'a Observations,
     pub class: Class,
     pub failure: Option<&'a Failure>,
+    pub incident: Option<&'a Incident>,
     /// The node that did not recover. Each is a suspect of its own.
     pub node: Option<Node>,
     /// The requests that failed while the deadline ran, at all nodes.
@@ -76,8 +81,25 @@ impl<'a> Suspect<'a> {
             run,
             class,
             failure: None,
+            incident: None,
             node: None,
             attempts: Vec::new(),
+        }
+    }
+
+    pub fn of_incident(run: &'a Observations, incident: &'a Incident) -> Self {
+        let class = match (
+            &incident.finding,
+            incident.failure.as_ref().and_then(|one| one.kind),
+        ) {
+            (Some(finding), _) => Class::of_finding(finding, &incident.anomalies),
+            (_, Some(SystemFailureKind::Crash)) => Class::Crash,
+            (_, Some(SystemFailureKind::FinalReadsFailed)) => Class::FinalReads,
+            _ => Class::NotReady,
+        };
+        Suspect {
+            incident: Some(incident),
+            ..Suspect::new(run, class)
         }
     }
 
@@ -92,18 +114,38 @@ impl<'a> Suspect<'a> {
             }
             Failure::FinalReadsFailed { .. } => (Class::FinalReads, Some(Stage::FinalRead)),
             Failure::NoWriteAccepted { .. } => (Class::LastWrite, Some(Stage::LastWrite)),
+            Failure::Degraded { .. } => (Class::Degraded, Some(Stage::Comparison)),
             Failure::Outage { .. } => (Class::Outage, None),
         };
-        let attempts = stage
+        let mut attempts = stage
             .map(|stage| failed_attempts(&run.requests, stage))
             .unwrap_or_default();
+        if let Failure::Degraded { node, f, .. } = failure {
+            attempts.retain(|one| one.f.as_ref() == Some(f) && node.is_none_or(|node| node == one.node));
+        }
         Suspect {
             run,
             class,
             failure: Some(failure),
+            incident: None,
             node,
             attempts,
         }
+    }
+
+    /// Whether it is an incident with this circumstance.
+    pub fn happened(&self, circumstance: Circumstance) -> bool {
+        self.incident.is_some_and(|one| one.circumstance == circumstance)
+    }
+
+    pub fn is_memory_fault(&self) -> bool {
+        self.incident.is_some_and(|one| one.is_memory_fault)
+    }
+
+    /// The message of the run's doubt of this kind, if it has one.
+    pub fn doubt(&self, kind: DoubtKind) -> Option<String> {
+        let doubt = self.run.doubts.iter().find(|one| one.kind == kind)?;
+        Some(doubt.message.clone())
     }
 
     /// The last attempt at each node.
@@ -150,6 +192,7 @@ fn failed_attempts(requests: &Requests, stage: Stage) -> Vec<&Exchange> {
     let makes_up = |success: &Exchange, failed: &Exchange| match stage {
         Stage::Recovery => success.node == failed.node,
         Stage::LastWrite => success.is_same_request(failed),
+        Stage::Comparison => false,
         // The deadline of the final reads runs from the last success.
         _ => success.last_at > failed.last_at,
     };

@@ -19,6 +19,16 @@ impl Gap {
     }
 }
 
+impl GapKind {
+    /// Whether the run saw something wrong, rather than too little.
+    pub fn is_suspicious(self) -> bool {
+        matches!(
+            self,
+            Self::FailedKeyTrial | Self::LastingErrors | Self::StrayValue | Self::MostlyFailing
+        )
+    }
+}
+
 /// The kind of a [`Gap`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -49,8 +59,18 @@ pub enum GapKind {
     OutageNotProven,
     /// The driver stopped responding, so the system's availability is not known.
     DriverTimeout,
-    /// The trial of fresh keys, which is not in the history, saw a crash, a hang or a missing write.
+    /// The store failed the trial of fresh keys, and is not known to have fixed keys.
     FailedKeyTrial,
+    /// A node kept failing a request that another node served.
+    LastingErrors,
+    /// A read that is not in the history returned a value that nobody had written.
+    StrayValue,
+    /// Most operations failed while no fault was active.
+    MostlyFailing,
+    /// The run does not show that operations are idempotent.
+    NoResends,
+    /// The cluster may have started with data from an earlier run.
+    OldData,
     /// The run ended before its final reads.
     CutShort,
     /// An assertion that has to be reached was not.

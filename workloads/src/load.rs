@@ -29,6 +29,9 @@ pub struct Load {
     /// Whether some writes go to keys that are written only once. `None` is the default in a spec, and off in a record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fresh_keys: Option<bool>,
+    /// Whether the user asked for fresh keys, so that the test never falls back to ordinary ones.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub requires_fresh_keys: bool,
 }
 
 /// A numeric field of [`Load`].
@@ -160,7 +163,11 @@ impl Load {
         };
         let fresh_keys = self
             .fresh_keys
-            .map(|is_on| format!(" --fresh-keys {}", if is_on { "on" } else { "off" }));
+            .map(|is_on| match (is_on, self.requires_fresh_keys) {
+                (true, true) => " --fresh-keys on".to_owned(),
+                (true, false) => " --fresh-keys auto".to_owned(),
+                (false, _) => " --fresh-keys off".to_owned(),
+            });
         self.enabled().map(argument).chain(fresh_keys).collect()
     }
 

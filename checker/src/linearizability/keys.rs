@@ -1,12 +1,12 @@
 //! Drives a check: decides each key, then builds counterexamples for the first few invalid keys.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::cells::CellSpec;
 use super::decide::{Decide, MethodOutcome};
 use super::explain::diagnosis::Diagnosis;
 use super::explain::explanation::WitnessBuilder;
-use super::explain::lost_write;
 use super::explain::witness;
 use super::merge::{KeyResult, MergedResults};
 use super::methods::one_pass::{self, OnePassVerdict};
@@ -16,6 +16,7 @@ use super::problem::{IllegalityEvidence, MethodResult, NumberedModel, Op};
 use super::verification::verify_key;
 use crate::anomaly::{AnomalyKind, Classified};
 use crate::history::{History, Key, Operation};
+use crate::lost_write::FinalReads;
 use crate::models::{Decision, Model, Refutation, Unsupported};
 use crate::verdict::Witness;
 
@@ -46,7 +47,30 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
     for (checked, part) in checked.into_iter().zip(&parts) {
         merged.add(checked, part.key);
     }
-    let invalid: Vec<_> = merged.invalid.iter().take(options.witnesses).collect();
+    let mut losses = BTreeMap::new();
+    if !merged.invalid.is_empty()
+        && model.cell().is_some()
+        && let Some(reads) = FinalReads::of(history)
+    {
+        let keys = partition_by_key(history, model.partitioned()).into_iter();
+        let keys = keys.filter(|(key, _)| merged.invalid.contains_key(key));
+        losses.extend(keys.filter_map(|(key, operations)| Some((key, reads.find_loss(&operations)?))));
+    }
+    // Neither a loss nor another anomaly may take all the room.
+    let others = merged.invalid.iter().filter(|(key, _)| !losses.contains_key(key));
+    let room = options.witnesses.saturating_sub(usize::from(!losses.is_empty()));
+    let invalid: Vec<_> = others.take(room).collect();
+    let losses = losses
+        .into_values()
+        .take(options.witnesses - invalid.len())
+        .map(|loss| {
+            let diagnosis = Diagnosis::new(
+                AnomalyKind::LostWrite,
+                "an acknowledged write was lost",
+                loss.sentence,
+            );
+            (loss.witness, Some(diagnosis))
+        });
     let explaining = Options {
         budget: options
             .budget
@@ -56,11 +80,7 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
     let witnesses = map_in_parallel(threads, invalid.len(), |position| {
         let (key, evidence) = invalid[position];
         let part = parts.binary_search_by_key(key, |part| part.key).ok()?;
-        let (mut witness, mut diagnosis) = work(part, &explaining).explain(evidence.clone())?;
-        if let Some(diagnosis) = &mut diagnosis {
-            lost_write::reword(history, &mut witness, diagnosis);
-        }
-        Some((witness, diagnosis))
+        work(part, &explaining).explain(evidence.clone())
     });
     KeyResults {
         invalid: merged.invalid.keys().copied().collect(),
@@ -68,7 +88,7 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
         finding: merged.finish(
             model.name(),
             parts.len(),
-            witnesses.into_iter().flatten().collect(),
+            losses.chain(witnesses.into_iter().flatten()).collect(),
         ),
     }
 }

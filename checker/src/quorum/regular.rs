@@ -7,6 +7,7 @@ use super::keys::{group_by_key, is_read};
 use super::staleness::staleness;
 use crate::anomaly::{AnomalyKind, Classified};
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
+use crate::lost_write::FinalReads;
 use crate::models::Cell;
 use crate::verdict::{Finding, Verdict, Witness};
 use crate::{levels, words};
@@ -19,12 +20,23 @@ pub fn regularity(history: &History) -> Finding {
 
 pub(super) fn classify_regularity(history: &History) -> Classified {
     let mut found = Irregularities::new("regularity", history);
+    let (final_reads, mut losses) = (FinalReads::of(history), Vec::new());
     for (key, operations) in group_by_key(history) {
-        match levels::irregular_reads(&Cell::register(), &operations) {
-            Some(lies) => found.record_violations(key, &lies, |read| explain_read(read, &operations)),
-            None => found.unknown = true,
+        let Some(lies) = levels::irregular_reads(&Cell::register(), &operations) else {
+            found.unknown = true;
+            continue;
+        };
+        let final_reads = final_reads.as_ref().filter(|_| !lies.is_empty());
+        match final_reads.and_then(|reads| reads.find_loss(&operations)) {
+            Some(loss) => {
+                found.lies += lies.len() as u64;
+                losses.push((AnomalyKind::LostWrite, loss.witness));
+            }
+            None => found.record_violations(key, &lies, |read| explain_read(read, &operations)),
         }
     }
+    losses.truncate((MAX_WITNESSES - found.witnesses.len()).max(1));
+    found.witnesses.splice(..0, losses);
     found.finish(
         |reads| {
             format!("Every read returned the latest completed write or a concurrent one ({reads} checked).")

@@ -10,6 +10,7 @@ use perjury_disk::CrashState;
 use perjury_nemesis::{FaultSort, Nemesis};
 use perjury_results::TestRecord;
 use perjury_runner::{Action, FinishedTest, Notice, Phase, Runner};
+use perjury_verdict::Incident;
 use perjury_workloads::Workload;
 
 use crate::error::{Error, Result};
@@ -55,16 +56,21 @@ pub trait Environment {
         Err(Error::usage(NO_CRASH_STATES))
     }
 
-    /// Whether the programs of one disk exit early, if only they are started on the image of a crash.
-    fn exits_alone(
+    /// Starts only the programs of one disk on the image of a crash, and returns how they fail.
+    fn start_alone(
         &mut self,
         _record: &TestRecord,
         _recording: &Recording,
         _state: &CrashState,
         _disk: usize,
         _logs: &Path,
-    ) -> Result<bool> {
+    ) -> Result<Vec<Incident>> {
         Err(Error::usage(NO_CRASH_STATES))
+    }
+
+    /// Signs that the restarts so far have depended on files that no image has. No cluster may be running.
+    fn find_outside_state(&mut self) -> Option<String> {
+        None
     }
 
     /// The consistency model that the system declares for single keys.
@@ -192,17 +198,17 @@ impl<'a> RunContext<'a> {
         self.events.send(Event::Notice(notice));
     }
 
-    /// Deletes the logs of a cluster that another one replaces, so that their errors do not count against it.
+    /// Moves the logs of a cluster that another one replaces to a folder with this name.
     ///
     /// # Errors
-    /// If they cannot be deleted.
-    pub fn discard_logs(&mut self) -> Result<()> {
+    /// If they cannot be moved.
+    pub fn set_logs_aside(&mut self, name: &str) -> Result<()> {
         let was_watched = self
             .log_watcher
             .take()
             .map(|watcher| watcher.finish(&mut []))
             .is_some();
-        std::fs::remove_dir_all(&self.logs)
+        std::fs::rename(&self.logs, self.logs.with_file_name(name))
             .and_then(|()| std::fs::create_dir(&self.logs))
             .map_err(Error::harness)?;
         self.log_watcher = was_watched.then(|| LogWatcher::start(self.logs.clone()));

@@ -67,13 +67,19 @@ impl ExecutedTest {
     /// A run whose cluster did not start.
     pub fn not_started(runner: Runner, error: &StartError) -> Self {
         let mut finished = runner.finish();
-        let kind = match error.is_timeout {
+        finished.harness_errors.push(error.to_harness_error());
+        ExecutedTest::of(finished)
+    }
+}
+
+impl StartError {
+    /// The same as a run records it.
+    pub fn to_harness_error(&self) -> HarnessError {
+        let kind = match self.is_timeout {
             true => HarnessErrorKind::StartTimeout,
             false => HarnessErrorKind::StartFailed,
         };
-        let lines: Vec<&str> = error.message.lines().map(str::trim).collect();
-        let message = format!("the cluster did not start: {}", lines.join(" | "));
-        finished.harness_errors.push(HarnessError::new(kind, message));
-        ExecutedTest::of(finished)
+        let lines: Vec<&str> = self.message.lines().map(str::trim).collect();
+        HarnessError::new(kind, format!("the cluster did not start: {}", lines.join(" | ")))
     }
 }

@@ -20,8 +20,6 @@ pub struct Recording {
     pub skipped: Vec<String>,
     /// The instants at which the disks hold all of the system's state.
     pub trusted: Range<Duration>,
-    /// A weak sign of state outside the disks. Images can pass in spite of it, but a failure does not count.
-    pub doubt: Option<String>,
     /// What another process needs besides an image, such as paths and addresses.
     pub cluster: serde_json::Value,
     /// Whether the user gave the nodes credentials, which an image may then contain.

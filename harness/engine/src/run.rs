@@ -80,7 +80,13 @@ pub fn execute(
     let mut decision = Decision::new(environment, &record, &ran.finished, options)?;
     if let Some(recording) = ran.recording.take() {
         if matches!(decision.summary.outcome, RunOutcome::Valid | RunOutcome::Unknown)
-            && let Some(finding) = crash_states::search(environment, planned, &mut ran, &recording, options)?
+            && let Some(finding) = crash_states::search(
+                environment,
+                planned,
+                (&mut ran, &decision.verdict),
+                &recording,
+                options,
+            )?
         {
             // If this fails, so does storing the finding, which keeps the verdict.
             let _ = std::fs::remove_dir_all(writer.folder().path());

@@ -20,6 +20,11 @@ pub(crate) struct Baseline {
     reads_lists: bool,
     /// The keys that were read after their last write.
     read_keys: BTreeSet<Key>,
+    /// In the first moments: the keys that were written, each with the nodes that have served a read of it.
+    early_keys: BTreeMap<Key, BTreeSet<Node>>,
+    has_deletes: bool,
+    /// A final read that found data, and its node. Some nodes serve only keys that exist.
+    pub(crate) served_read: Option<(Node, Call)>,
 }
 
 impl Baseline {
@@ -42,6 +47,24 @@ impl Baseline {
     pub(crate) fn has_ended_round(&self, exchange: &Exchange) -> bool {
         let state = self.rounds.get(&(exchange.f.clone(), exchange.variant));
         state.is_some_and(|(rounds, served)| *rounds > 0 && served.is_empty())
+    }
+
+    /// Notes a response in the first moments of the main phase.
+    pub(crate) fn on_early_answer(&mut self, node: Node, call: &Call, ending: Ending) {
+        self.has_deletes |= call.f == Function::Delete;
+        if ending == Ending::Ok && call.writes() {
+            self.early_keys.entry(call.key.clone()).or_default();
+        } else if let Some(readers) = self.early_keys.get_mut(&call.key) {
+            readers.extend((ending == Ending::Ok).then_some(node));
+        }
+    }
+
+    /// Whether a call reads a key that exists, at a node that has served it or is the only one.
+    pub(crate) fn must_read(&self, node: Node, call: &Call, nodes: u16) -> bool {
+        let readers = self.early_keys.get(&call.key);
+        call.f == Function::Read
+            && !self.has_deletes
+            && readers.is_some_and(|readers| nodes == 1 || readers.contains(&node))
     }
 
     pub(crate) fn on_completed(&mut self, operation: &Operation) {

@@ -180,12 +180,16 @@ impl FailoverWatch {
 
     pub(crate) fn on_injected(&mut self, now_ns: u64, id: u32, fault: &ResolvedFault) {
         let hit = fault.isolated_nodes(self.nodes);
+        let is_declared = self.infers_leader && matches!(self.failover, Failover::WithinMs(_));
+        let leader = self
+            .last_leader
+            .or(self.presumed_leader().filter(|_| is_declared));
         let active = ActiveFault {
             since_ns: now_ns,
             survivable: (1..=usize::from(self.nodes / 2)).contains(&hit.len()),
             is_cut: matches!(fault, ResolvedFault::Cut { .. }),
             // A kill may be reported before or after the loss of the leader.
-            hits_leader: self.last_leader.is_some_and(|leader| hit.contains(&leader)),
+            hits_leader: leader.is_some_and(|leader| hit.contains(&leader)),
             hit,
             served_since_ns: None,
             has_write: false,
@@ -392,10 +396,15 @@ impl FailoverWatch {
             return None;
         }
         let assumed_ns = self.failover.assumed_ms() * MS;
+        // An inferred leader may have changed unnoticed, but not if the other nodes accepted no write.
+        let has_missed_declared =
+            matches!(self.failover, Failover::WithinMs(_)) && !self.availability.missed_failovers.is_empty();
         if seen.longest_at_leader_ns > 0 && !seen.is_leaderless {
             let remedy = match seen.longest_at_leader_ns < assumed_ns {
                 true => LONGER,
-                false if self.reports_leader => "If a failover takes longer, raise `failover` under [node]",
+                false if self.reports_leader || has_missed_declared => {
+                    "If a failover takes longer, raise `failover` under [node]"
+                }
                 false => return None,
             };
             return Some(format!(

@@ -15,8 +15,8 @@ use crate::checkpoint::{Checkpoint, CheckpointSource};
 pub struct FinishedTest {
     /// The history of clients and nemesis.
     pub history: History,
-    /// Why the store failed the trial of fresh keys. The test did not begin then, and needs a new cluster.
-    pub key_problem: Option<(crate::TrialFailure, String)>,
+    /// What shows that the store has fixed keys. The test then has only its trial, and needs a new cluster.
+    pub fixed_keys: Option<String>,
     /// The record of each fault.
     pub faults: Vec<FaultRecord>,
     /// All other facts. The test dereferences to them.
@@ -85,6 +85,9 @@ pub(crate) struct ClusterFacts {
     /// The nodes of each role. A majority of each is needed.
     pub roles: Vec<Vec<Node>>,
     pub failover_ms: u64,
+    pub declared_failover_ms: Option<u64>,
+    /// Whether the run continues another one.
+    pub is_resumed: bool,
     pub max_outage_ms: Option<u64>,
     /// When the writes that follow the final reads were failing.
     pub failed_write_check: Option<Range<u64>>,

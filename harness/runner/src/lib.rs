@@ -28,6 +28,7 @@ mod finished;
 mod fresh_keys;
 pub mod options;
 mod probes;
+mod quiet;
 mod rate_limiter;
 mod record;
 mod runner;
@@ -38,7 +39,7 @@ mod traffic;
 pub use checkpoint::Checkpoint;
 pub use faults::{CRASH_FAULT_ID, cuts_power};
 pub use finished::FinishedTest;
-pub use fresh_keys::trial::{TrialFailure, VALUES as TRIAL_VALUES};
+pub use fresh_keys::trial::VALUES as TRIAL_VALUES;
 pub use options::{External, Failover, Lull, Options, OptionsError, Traffic};
 pub use perjury_verdict::{
     Availability, Failure, Fate, HarnessError, HarnessErrorKind, Message, Messages, MissedFailover,

@@ -100,6 +100,9 @@ pub struct External {
     pub always_available: bool,
     /// Whether its guarantee holds per session, so that each client has to stay at one node.
     pub pins_clients: bool,
+    /// Whether its guarantee allows a read to miss an acknowledged write.
+    #[serde(default)]
+    pub reads_may_lag: bool,
     /// How long a final read is repeated while a replica is behind and makes no progress, in milliseconds.
     pub convergence_ms: u64,
     /// How long healing may take, if that is longer than the recovery limit, in milliseconds.
@@ -119,6 +122,12 @@ pub struct External {
     /// Whether some writes go to keys that are written only once.
     #[serde(default)]
     pub fresh_keys: bool,
+    /// Whether the test keeps them even if the store seems to have fixed keys.
+    #[serde(default)]
+    pub requires_fresh_keys: bool,
+    /// Whether the test goes on after a crash.
+    #[serde(default)]
+    pub restarts_crashed: bool,
     /// How its load varies.
     #[serde(default)]
     pub traffic: Traffic,

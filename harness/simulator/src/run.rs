@@ -153,7 +153,9 @@ impl Violation {
             Violation::Invariant(invariant_violation) => invariant_violation.invariant.clone(),
             Violation::System(Failure::NodeDied { .. }) => "node-died".to_owned(),
             Violation::System(Failure::NeverServed { .. }) => "never-serves".to_owned(),
-            Violation::System(Failure::DidNotRecover { .. }) => "does-not-recover".to_owned(),
+            Violation::System(Failure::DidNotRecover { .. } | Failure::Degraded { .. }) => {
+                "does-not-recover".to_owned()
+            }
             Violation::System(Failure::DidNotRejoin { .. }) => "does-not-rejoin".to_owned(),
             Violation::System(Failure::FinalReadsFailed { .. }) => "final-reads-failed".to_owned(),
             Violation::System(Failure::NoWriteAccepted { .. }) => "no-write-accepted".to_owned(),

@@ -204,7 +204,7 @@ impl Test {
     /// Whether some writes go to keys that are written only once, which reveals lost writes. Default: on for the workloads
     /// `register` and `cas`, if the store accepts arbitrary keys.
     pub fn fresh_keys(mut self, is_on: bool) -> Self {
-        self.spec.load.fresh_keys = Some(is_on);
+        (self.spec.load.fresh_keys, self.spec.load.requires_fresh_keys) = (Some(is_on), is_on);
         self
     }
 

@@ -16,10 +16,10 @@ pub struct LoadArgs {
     /// distribution.
     #[arg(long, env = "PERJURY_COLD_KEYS", value_name = "N", value_parser = clap::value_parser!(u32).range(..=1000))]
     cold_keys: Option<u32>,
-    /// Send some writes to keys that are written only once. They reveal lost writes. Default: on for a system file with the
-    /// workload `register` or `cas`, unless --keys is given.
-    #[arg(long, env = "PERJURY_FRESH_KEYS", value_name = "on|off", value_parser = switch)]
-    fresh_keys: Option<bool>,
+    /// Send some writes to keys that are written only once. They reveal lost writes. `auto` omits them if the store has
+    /// fixed keys. Default: auto for a system file with the workload `register` or `cas`, unless --keys is given.
+    #[arg(long, env = "PERJURY_FRESH_KEYS", value_name = "on|off|auto", value_parser = switch)]
+    fresh_keys: Option<Switch>,
     /// Fraction of updates that are deletes. For `cas` and `watch`; at most 50%.
     #[arg(long, env = "PERJURY_DELETES", value_name = "SHARE", value_parser = at_most_half)]
     deletes: Option<u32>,
@@ -46,7 +46,8 @@ impl LoadArgs {
         Load {
             value_size: self.value_size,
             cold_keys: self.cold_keys,
-            fresh_keys: self.fresh_keys,
+            fresh_keys: self.fresh_keys.map(|switch| switch != Switch::Off),
+            requires_fresh_keys: self.fresh_keys == Some(Switch::On),
             deletes: self.deletes,
             aborts: self.aborts,
             reconnects: self.reconnects,
@@ -57,11 +58,19 @@ impl LoadArgs {
     }
 }
 
-fn switch(text: &str) -> Result<bool, &'static str> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Switch {
+    On,
+    Off,
+    Auto,
+}
+
+fn switch(text: &str) -> Result<Switch, &'static str> {
     match &*text.to_lowercase() {
-        "on" | "true" => Ok(true),
-        "off" | "false" | "0" => Ok(false),
-        _ => Err("expected on or off"),
+        "on" | "true" => Ok(Switch::On),
+        "off" | "false" | "0" => Ok(Switch::Off),
+        "auto" => Ok(Switch::Auto),
+        _ => Err("expected on, off or auto"),
     }
 }
 

@@ -23,6 +23,7 @@ mod request;
 mod run;
 mod services;
 mod state;
+mod sweep;
 mod truth;
 
 use std::io;
@@ -38,6 +39,7 @@ use truth::{History, Step, Witness};
 // The first argument of each role. The second is the seed.
 const NODE: &str = "as-node";
 const SAVING_NODE: &str = "as-saving-node";
+const SWEPT_NODE: &str = "as-swept-node";
 const SERVICE: &str = "as-service";
 const DRIVER: &str = "as-driver";
 const CHECKER: &str = "as-checker";
@@ -67,6 +69,7 @@ fn main() -> io::Result<ExitCode> {
                 let method = crashes::Case::generate(case.seed).method;
                 return crashes::server::main(method, rest).map(|()| ExitCode::SUCCESS);
             }
+            (SWEPT_NODE, _) => return sweep::store::main(rest).map(|()| ExitCode::SUCCESS),
             (SERVICE, _) => return services::server::main(case.seed, rest).map(|()| ExitCode::SUCCESS),
             (DRIVER, []) => return driver::main(&case).map(|()| ExitCode::SUCCESS),
             (CHECKER, [history]) => return driver::check_rows(&case, history),
@@ -104,6 +107,7 @@ fn quick_trials() -> Vec<Trial> {
     ];
     trials.extend((0..crashes::QUICK_SEEDS).map(crash_trial));
     trials.extend((0..services::QUICK_SEEDS).map(services::trial));
+    trials.extend((0..sweep::QUICK_SEEDS).map(sweep::trial));
     trials
 }
 
@@ -120,6 +124,10 @@ fn campaign_trials() -> Result<Vec<Trial>, Failed> {
     let mut trials = Vec::from_iter(seeds.clone().map(crash_trial));
     // There are few kinds of services.
     trials.extend(seeds.clone().step_by(7).map(services::trial));
+    // It has a part of its own in `.ci/long`.
+    if !pattern.as_str().is_empty() {
+        trials.extend(seeds.clone().map(sweep::trial));
+    }
     trials.retain(|trial| pattern.is_match(trial.name()));
     let cases = Vec::from_iter(
         seeds

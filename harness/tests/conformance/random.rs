@@ -9,6 +9,7 @@ pub enum Stream {
     Dialect,
     Failover,
     Crashes,
+    Sweep,
 }
 
 pub struct Random(ChaCha8Rng);

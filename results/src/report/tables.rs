@@ -223,13 +223,21 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
 }
 
 fn is_recovery_unknown(verdict: &VerdictRecord) -> bool {
-    use perjury_workloads::GapKind::{DriverTimeout, FaultNotUndone, RecoveryNotShown};
+    use perjury_workloads::GapKind::{
+        DriverTimeout, FaultNotUndone, LastingErrors, MostlyFailing, RecoveryNotShown,
+    };
     let kinds = &verdict.coverage.gap_kinds;
     verdict.outcome == crate::RunOutcome::Interrupted
-        || verdict.excused.iter().any(|one| one.failure.is_some())
-        || [DriverTimeout, FaultNotUndone, RecoveryNotShown]
-            .iter()
-            .any(|kind| kinds.contains(kind))
+        || verdict.open_excuses().any(|one| one.failure.is_some())
+        || [
+            DriverTimeout,
+            FaultNotUndone,
+            LastingErrors,
+            MostlyFailing,
+            RecoveryNotShown,
+        ]
+        .iter()
+        .any(|kind| kinds.contains(kind))
 }
 
 fn system(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {

@@ -168,6 +168,8 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
             finding: verdict.findings.first().cloned(),
             anomalies: verdict.anomalies.clone(),
             harness_error: Some(HarnessError::new(HarnessErrorKind::StartTimeout, "")),
+            is_allowed: true,
+            is_unresolved: true,
         });
         verdict.assertions.insert("compacts".to_owned(), true);
         verdict.first_panic = Some(Default::default());

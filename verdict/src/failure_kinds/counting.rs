@@ -39,8 +39,10 @@ pub struct CountedRun {
     pub class: RunClass,
     /// Its failures. The headline's is first.
     pub failures: Vec<CountedFailure>,
-    /// The excused failures that are neither known nor among `failures`.
+    /// The excused failures that are neither known nor among `failures` and `unresolved`.
     pub excused: Vec<(CountedFailure, ExcuseKind)>,
+    /// The failures that are neither proven nor known, and that keep the hunt from passing.
+    pub unresolved: Vec<CountedFailure>,
     /// The kind of the first reason why it is unknown, or would be without its failures.
     pub doubt: Option<String>,
     /// That reason in full, if it is a coverage gap.
@@ -60,10 +62,23 @@ pub fn count_run(
     };
     let failures: Vec<_> = verdict.failures().into_iter().chain(hidden).map(count).collect();
     let mut excused: Vec<(CountedFailure, ExcuseKind)> = Vec::new();
+    let mut unresolved: Vec<CountedFailure> = Vec::new();
+    for failure in verdict.unresolved_failures().into_iter().map(count) {
+        if !failure.is_known
+            && failures
+                .iter()
+                .chain(&unresolved)
+                .all(|one| one.kind != failure.kind)
+        {
+            unresolved.push(failure);
+        }
+    }
     for (failure, why) in verdict.excused_failures() {
-        let mut failure = count(failure);
-        failure.description = format!("{}; {}", failure.description.trim_end_matches('.'), why.reason);
-        let mut listed = failures.iter().chain(excused.iter().map(|(one, _)| one));
+        let failure = count(failure.with_excuse(why));
+        let mut listed = failures
+            .iter()
+            .chain(&unresolved)
+            .chain(excused.iter().map(|(one, _)| one));
         if !failure.is_known && listed.all(|one| one.kind != failure.kind) {
             excused.push((failure, why.excuse));
         }
@@ -77,7 +92,7 @@ pub fn count_run(
     let doubt = verdict.doubt_with(gap.map(|(kind, _)| kind));
     let lacks_only_assertions = coverage.gap_kinds.iter().any(is_deferred)
         && doubt.is_none()
-        && verdict.excused.is_empty()
+        && verdict.open_excuses().next().is_none()
         && !verdict.findings.is_empty();
 
     let are_all_known = !failures.is_empty() && failures.iter().all(|failure| failure.is_known);
@@ -94,6 +109,7 @@ pub fn count_run(
         class,
         failures,
         excused,
+        unresolved,
         doubt,
         gap: gap.map(|(_, message)| message.clone()),
     }

@@ -49,6 +49,23 @@ pub enum Ending {
     NotStarted,
 }
 
+impl Ending {
+    /// Whether the process executed an illegal access or instruction. `output` is the end of its log.
+    pub fn is_memory_fault(&self, output: &str) -> bool {
+        // The runtimes of Go and Java handle the signal, and then exit or abort.
+        let is_handled = ["[signal SIGSEGV", "\n#  SIGSEGV"]
+            .iter()
+            .any(|report| output.contains(report));
+        is_handled
+            || match self {
+                Ending::Signal(name) => ["SIGSEGV", "SIGBUS", "SIGILL", "SIGFPE"].contains(&&**name),
+                // A shell reports its child's signal like this.
+                Ending::Code(code) => [132, 135, 136, 139].contains(code),
+                Ending::NotStarted => false,
+            }
+    }
+}
+
 /// What separates a crash from others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashName {

@@ -53,6 +53,9 @@ pub struct Exit {
     pub ending: Ending,
     /// What separates this crash from others.
     pub name: CrashName,
+    /// Whether it was a segmentation fault or the like, which no program ends with on purpose.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_memory_fault: bool,
 }
 
 /// A panic, a traceback or a sanitizer's report in a log.

@@ -8,6 +8,5 @@
 mod appends;
 pub(super) mod diagnosis;
 pub(super) mod explanation;
-pub(super) mod lost_write;
 mod orders;
 pub(super) mod witness;

@@ -10,8 +10,10 @@ use perjury_checker::{History, Verdict};
 use perjury_disk::{Crash, CrashState};
 use perjury_results::{RunOutcome, RunStore, Scratch, TestRecord, Timestamp};
 use perjury_runner::{Checkpoint, FinishedTest, Notice};
+use perjury_verdict::{Circumstance, Doubt, Incident};
 
 use super::explain;
+use super::ledger::{Ledger, is_disturbance};
 use crate::checks;
 use crate::environment::{Environment, RunContext};
 use crate::error::Result;
@@ -65,6 +67,19 @@ pub(super) const LOGS: &str = "nodes";
 impl Attempt {
     pub fn outcome(&self) -> RunOutcome {
         self.decision.summary.outcome
+    }
+
+    /// The same restart, decided again with a doubt about its image.
+    pub fn with_doubt(mut self, doubt: Doubt, record: &TestRecord) -> Self {
+        self.ran.finished.doubts.push(doubt);
+        self.decision = self.decision.update(record, &self.ran.finished);
+        self
+    }
+
+    /// Whether it has no verdict, but shows a failure that the machine does not explain.
+    pub fn has_open_failure(&self) -> bool {
+        let verdict = &self.decision.verdict;
+        !verdict.open_excuses().all(is_disturbance) || !verdict.unresolved_failures().is_empty()
     }
 
     /// Whether operations of its history prove a violation.
@@ -134,6 +149,7 @@ pub(super) struct Restarter<'a> {
     environment: &'a mut dyn Environment,
     pub record: &'a TestRecord,
     pub options: &'a RunOptions,
+    pub ledger: Ledger,
     interruption: Arc<Mutex<Interruption>>,
 }
 
@@ -154,6 +170,7 @@ impl<'a> Restarter<'a> {
             environment,
             record,
             options,
+            ledger: Ledger::default(),
             interruption,
         }
     }
@@ -175,11 +192,16 @@ impl<'a> Restarter<'a> {
         })
     }
 
-    /// The same, with a second try if the first has no verdict. Among thousands of starts, some meet a busy machine.
+    /// The same, with a second try if the first shows nothing. Among thousands of starts, some meet a busy machine.
     pub fn decide_state(&mut self, run: Recorded<'_>, state: &CrashState, records: bool) -> Result<Attempt> {
         let attempt = self.try_state(run, state, records)?;
         match attempt.outcome() {
-            RunOutcome::Unknown | RunOutcome::HarnessFailed if !self.is_interrupted() => {
+            RunOutcome::Unknown | RunOutcome::HarnessFailed
+                if !self.is_interrupted() && !attempt.has_open_failure() =>
+            {
+                let excused = attempt.decision.verdict.open_excuses();
+                self.ledger
+                    .add(excused.map(|one| Incident::of_excused(Circumstance::DisturbedRestart, one)));
                 self.try_state(run, state, false)
             }
             _ => Ok(attempt),
@@ -192,11 +214,20 @@ impl<'a> Restarter<'a> {
         checks::check(self.environment, self.record, history, &options)
     }
 
-    /// Whether the programs of one disk exit if only they are started.
-    pub fn exits_alone(&mut self, run: Recorded<'_>, state: &CrashState, disk: usize) -> Result<bool> {
+    /// Signs that the restarts have depended on files that no image has.
+    pub fn find_outside_state(&mut self) -> Option<String> {
+        self.environment.find_outside_state()
+    }
+
+    /// Whether the programs of one disk fail if only they are started.
+    pub fn fails_alone(&mut self, run: Recorded<'_>, state: &CrashState, disk: usize) -> Result<bool> {
         let scratch = RunStore::at(&self.options.store).scratch()?;
-        self.environment
-            .exits_alone(self.record, run.recording, state, disk, scratch.path())
+        let failures =
+            self.environment
+                .start_alone(self.record, run.recording, state, disk, scratch.path())?;
+        let has_failed = !failures.is_empty();
+        self.ledger.add(failures);
+        Ok(has_failed)
     }
 
     pub fn run(&mut self, restart: &Restart<'_>) -> Result<Attempt> {
@@ -224,9 +255,12 @@ impl<'a> Restarter<'a> {
         let mut ran = self.environment.restart(self.record, restart, &mut context)?;
         let elapsed = context.finish(self.record, &mut ran.finished).elapsed();
         ran.finished.ran_ns = elapsed.as_nanos() as u64;
+        let time_zero = Timestamp::now() - elapsed;
+        let decision = Decision::new(self.environment, self.record, &ran.finished, self.options)?;
+        self.ledger.add_run(&ran.finished, &decision.verdict);
         Ok(Attempt {
-            time_zero: Timestamp::now() - elapsed,
-            decision: Decision::new(self.environment, self.record, &ran.finished, self.options)?,
+            time_zero,
+            decision,
             ran,
             notices,
             scratch,

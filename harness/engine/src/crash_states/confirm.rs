@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use perjury_disk::{Crash, CrashState, Image, instants};
 use perjury_results::RunOutcome;
+use perjury_verdict::{Doubt, DoubtKind};
 
 use super::attempt::{Attempt, Recorded, Restarter};
 use super::controls;
@@ -30,13 +31,23 @@ pub(super) struct Failing {
 }
 
 impl Failing {
+    /// A restart that has failed once, with all of its kinds.
+    pub fn new(state: &CrashState, attempt: Attempt) -> Self {
+        Failing {
+            state: state.clone(),
+            kinds: attempt.kinds(),
+            attempt,
+            repeats: (1, 1),
+        }
+    }
+
     /// Reduces the crash and repeats it. Returns why the failure does not count, if it does not.
     pub fn confirm(
         &mut self,
         restarter: &mut Restarter<'_>,
         run: Recorded<'_>,
         shrinks: bool,
-    ) -> Result<Option<String>> {
+    ) -> Result<Option<Doubt>> {
         let (failed_at, found) = (Instant::now(), self.state.clone());
         self.find_mildest(restarter, run)?;
         if self.state.kind != Crash::Kill {
@@ -57,8 +68,8 @@ impl Failing {
         let needs_repeat =
             !self.attempt.decision.verdict.system_failures.is_empty() && !self.attempt.has_anomaly();
         let has_recurred = self.repeats.0 > 1 || self.state != found;
-        Ok((needs_repeat && !has_recurred)
-            .then(|| format!("it occurred in 1 of {} restarts", self.repeats.1)))
+        let message = format!("it occurred in 1 of {} restarts on its image", self.repeats.1);
+        Ok((needs_repeat && !has_recurred).then(|| Doubt::new(DoubtKind::NotRepeated, message)))
     }
 
     fn is_like(&self, attempt: &Attempt) -> bool {

@@ -7,6 +7,7 @@ use perjury_checker::{History, Verdict};
 use perjury_disk::{Crash, CrashState};
 use perjury_results::RunOutcome;
 use perjury_runner::Phase;
+use perjury_verdict::{Doubt, DoubtKind};
 use perjury_workloads::{is_write, prefix};
 
 use super::attempt::{Attempt, Recorded, Restarter};
@@ -17,20 +18,11 @@ use crate::error::Result;
 const MAX_AGING: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-const UNTRUSTED: &str = "the system does not recover from the last image, so its data may be elsewhere or expire; \
+/// It is the same in every run with this cause.
+pub(super) const UNTRUSTED: &str = "the system does not recover from the last image, so its data may be elsewhere or expire; \
                          `--nemesis kill --target all` shows whether it survives a live crash";
 
-/// The result of a restart on the last image.
-pub(super) enum Control {
-    Passed,
-    /// The image holds the data, but the system lost its newest writes, or failed when it was used or restarted.
-    PartlyPassed(String),
-    /// The reason is the same in every run with this cause.
-    Failed {
-        reason: String,
-        details: Option<String>,
-    },
-}
+pub(super) const NO_VERDICT: &str = "the restart on the last image has no verdict";
 
 /// The last image, with all recorded writes.
 pub(super) fn last_state(run: Recorded<'_>) -> Option<CrashState> {
@@ -50,30 +42,27 @@ pub(super) fn last_state(run: Recorded<'_>) -> Option<CrashState> {
     })
 }
 
-pub(super) fn check_last_image(restarter: &mut Restarter<'_>, run: Recorded<'_>) -> Result<Control> {
-    let failed = |reason: &str, details| Control::Failed {
-        reason: reason.to_owned(),
-        details,
-    };
-    let Some(state) = last_state(run) else {
-        let skipped = run.recording.skipped.first();
-        return Ok(failed(
-            skipped.map_or("no instant of the recording has an image", String::as_str),
-            None,
-        ));
-    };
-    let attempt = restarter.decide_state(run, &state, false)?;
+/// Whether a restart on the last image shows that the image holds the data. The system may still have lost its newest writes, or
+/// failed when it was used or restarted.
+pub(super) fn holds_data(
+    restarter: &Restarter<'_>,
+    run: Recorded<'_>,
+    state: &CrashState,
+    attempt: &Attempt,
+) -> Result<bool> {
     Ok(match attempt.outcome() {
-        RunOutcome::Valid => Control::Passed,
-        RunOutcome::Invalid if has_older_data(restarter, &attempt, run.history_ns(&state))? => {
-            Control::PartlyPassed(attempt.problem())
-        }
-        RunOutcome::Invalid => failed(UNTRUSTED, Some(attempt.problem())),
-        _ => failed(
-            "the restart on the last image has no verdict",
-            Some(attempt.problem()),
-        ),
+        RunOutcome::Valid => true,
+        RunOutcome::Invalid => has_older_data(restarter, attempt, run.history_ns(state))?,
+        _ => false,
     })
+}
+
+/// Why the system does not recover from the last image.
+pub(super) fn explain_untrusted(restarter: &mut Restarter<'_>) -> Doubt {
+    match restarter.find_outside_state() {
+        Some(files) => Doubt::new(DoubtKind::IncompleteImage, files),
+        None => Doubt::new(DoubtKind::DoubtfulImage, UNTRUSTED),
+    }
 }
 
 /// The history of a restart up to the end of its first reads.
@@ -128,15 +117,11 @@ pub(super) fn find_doubt(
     run: Recorded<'_>,
     attempt: &Attempt,
     failed_at: Instant,
-) -> Result<Option<String>> {
-    if let Some(doubt) = &run.recording.doubt {
-        return Ok(Some(doubt.clone()));
-    }
+) -> Result<Option<Doubt>> {
     if known_values::reads_later_value(&run.finished.history, &first_part(attempt)) {
-        return Ok(Some(
-            "the system returned a value that was written after the crash, so it keeps data outside its disk"
-                .to_owned(),
-        ));
+        let message =
+            "the system returned a value that was written after the crash, so it keeps data outside its disk";
+        return Ok(Some(Doubt::new(DoubtKind::IncompleteImage, message)));
     }
     let has_exit = !attempt.ran.finished.output.exits.is_empty();
     // If any data of the recording had expired at the failure, all of it has after this time.
@@ -145,9 +130,19 @@ pub(super) fn find_doubt(
         std::thread::sleep(POLL_INTERVAL);
     }
     // Since the first control, restarts have also changed any state outside the disks.
-    Ok(match check_last_image(restarter, run)? {
-        Control::Failed { .. } if restarter.is_interrupted() => Some("the test was interrupted".to_owned()),
-        Control::Failed { reason, .. } => Some(reason),
-        Control::Passed | Control::PartlyPassed(_) => None,
+    let Some(state) = last_state(run) else {
+        return Ok(Some(Doubt::new(DoubtKind::DoubtfulImage, NO_VERDICT)));
+    };
+    let control = restarter.decide_state(run, &state, false)?;
+    Ok(match control.outcome() {
+        _ if holds_data(restarter, run, &state, &control)? => {
+            let files = restarter.find_outside_state();
+            files.map(|files| Doubt::new(DoubtKind::DoubtfulImage, files))
+        }
+        _ if restarter.is_interrupted() => {
+            Some(Doubt::new(DoubtKind::NotRepeated, "the test was interrupted"))
+        }
+        RunOutcome::Invalid => Some(explain_untrusted(restarter)),
+        _ => Some(Doubt::new(DoubtKind::DoubtfulImage, NO_VERDICT)),
     })
 }

@@ -1,13 +1,14 @@
 //! Restarts a recorded system on the images that crashes would have left.
 //!
-//! Each restart is a run with a verdict of its own. The test's result is a restart that failed, or else the recording, with the
-//! search in its coverage.
+//! Each restart is a run with a verdict of its own. The test's result is a restart that failed, or else the recording. It has
+//! the search in its coverage, and the failures of all other restarts among its incidents.
 
 mod attempt;
 mod confirm;
 mod controls;
 mod explain;
 mod known_values;
+mod ledger;
 mod reproducer;
 mod search;
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use perjury_disk::{Crash, CrashState};
 use perjury_results::crash_states::{CRASHES_FILE, CrashRecord, Crashes};
-use perjury_results::{NODE_DATA, RunFolder, RunStore, SCHEMA, TestRecord};
+use perjury_results::{NODE_DATA, RunFolder, RunStore, SCHEMA, TestRecord, VerdictRecord};
 use perjury_runner::Checkpoint;
 use serde::{Deserialize, Serialize};
 
@@ -40,7 +40,7 @@ struct RestartRecord {
     checkpoint: Checkpoint,
 }
 
-/// A confirmed failure. Its image is in the scratch folder of its attempt.
+/// A restart that failed, whether or not that is confirmed. Its image is in the scratch folder of its attempt.
 pub(crate) struct Finding {
     attempt: Attempt,
     crashes: Vec<CrashRecord>,
@@ -81,8 +81,8 @@ impl Finding {
         self.attempt.kinds()
     }
 
-    pub(super) fn run(&mut self) -> &mut ExecutedTest {
-        &mut self.attempt.ran
+    pub(super) fn run(&mut self) -> (&mut ExecutedTest, &VerdictRecord) {
+        (&mut self.attempt.ran, &self.attempt.decision.verdict)
     }
 }
 

@@ -4,14 +4,16 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use perjury_disk::CrashState;
 use perjury_disk::instants::{self, Candidate, Instants, Query};
 use perjury_results::crash_states::{CrashRecord, SHAPES_FILE, Shapes};
-use perjury_results::{RunOutcome, TestRecord, plural};
+use perjury_results::{RunOutcome, TestRecord, VerdictRecord, plural};
+use perjury_verdict::{Doubt, DoubtKind};
 use perjury_workloads::{CrashStateCounts, Gap, GapKind};
 
 use super::attempt::{Attempt, Recorded, Restarter};
 use super::confirm::Failing;
-use super::controls::{self, Control};
+use super::controls;
 use super::reproducer::Finding;
 use super::{explain, known_values};
 use crate::environment::Environment;
@@ -45,7 +47,7 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 pub(crate) fn search(
     environment: &mut dyn Environment,
     record: &TestRecord,
-    ran: &mut ExecutedTest,
+    (ran, verdict): (&mut ExecutedTest, &VerdictRecord),
     recording: &Recording,
     options: &RunOptions,
 ) -> Result<Option<Finding>> {
@@ -66,13 +68,15 @@ pub(crate) fn search(
         held_assertions: BTreeSet::new(),
         gap: None,
         finding: None,
+        unconfirmed: None,
         has_new_failure: false,
     };
+    search.restarter.ledger.add_run(&ran.finished, verdict);
     search.run(Recorded {
         finished: &ran.finished,
         recording,
     })?;
-    search.finish(ran)
+    search.finish(ran, verdict)
 }
 
 struct Search<'a> {
@@ -89,6 +93,8 @@ struct Search<'a> {
     /// The first reason why the search does not show that the system survives crashes.
     gap: Option<String>,
     finding: Option<Finding>,
+    /// A failure without a verdict, and whether it is unresolved.
+    unconfirmed: Option<(Finding, bool)>,
     /// Whether the finding has a kind that earlier runs did not have.
     has_new_failure: bool,
 }
@@ -104,12 +110,9 @@ struct SingleNodes {
 impl Search<'_> {
     fn run(&mut self, run: Recorded<'_>) -> Result<()> {
         self.counts.skipped.clone_from(&run.recording.skipped);
-        let control = controls::check_last_image(&mut self.restarter, run)?;
-        let restart_cost = self.began.elapsed();
-        self.on_control(run, &control)?;
-        if self.has_new_failure || matches!(control, Control::Failed { .. }) {
+        let Some(restart_cost) = self.check_last_image(run)?.filter(|_| !self.has_new_failure) else {
             return Ok(());
-        }
+        };
         let Instants { suspects, by_shape } = self.choose(run, true);
         let mut single = self.plan_single_nodes(run, &by_shape, restart_cost)?;
         let earlier = &self.restarter.record.earlier_crashes.shapes;
@@ -134,38 +137,88 @@ impl Search<'_> {
         Ok(())
     }
 
-    fn on_control(&mut self, run: Recorded<'_>, control: &Control) -> Result<()> {
-        match control {
-            Control::Passed => {}
-            Control::PartlyPassed(problem) => {
-                self.gap = Some(format!("a failure on the last image is not confirmed: {problem}"));
-                let state = controls::last_state(run).filter(|state| state.is_trusted(&run.recording.disks));
-                if let Some(state) = state {
-                    let shape = LAST_SHAPE.to_owned();
-                    self.try_image(
-                        run,
-                        &Candidate {
-                            state,
-                            shape,
-                            disk: 0,
-                        },
-                        None,
-                        false,
-                    )?;
-                }
-            }
-            Control::Failed { reason, details } => {
-                let details = details.as_ref().map(|details| format!(" ({details})"));
-                self.gap = Some(format!(
-                    "crash states were skipped: {reason}{}",
-                    details.unwrap_or_default()
-                ));
-                if !self.counts.skipped.contains(reason) && !self.restarter.is_interrupted() {
-                    self.counts.skipped.push(reason.clone());
-                }
+    /// Restarts on the last image. Returns how long that took, if the image holds the system's data.
+    fn check_last_image(&mut self, run: Recorded<'_>) -> Result<Option<Duration>> {
+        let Some(state) = controls::last_state(run) else {
+            let reason = run.recording.skipped.first();
+            self.skip_all(
+                reason.map_or("no instant of the recording has an image", String::as_str),
+                None,
+            );
+            return Ok(None);
+        };
+        let attempt = self.restarter.decide_state(run, &state, false)?;
+        let (cost, problem) = (self.began.elapsed(), Some(attempt.problem()));
+        match attempt.outcome() {
+            RunOutcome::Valid => return Ok(Some(cost)),
+            RunOutcome::Invalid => {}
+            _ => {
+                self.skip_all(controls::NO_VERDICT, problem);
+                self.keep_open_failure(run, Failing::new(&state, attempt), None);
+                return Ok(None);
             }
         }
-        Ok(())
+        // An image that lacks the data fails every time.
+        let holds_data = controls::holds_data(&self.restarter, run, &state, &attempt)? || {
+            let again = self.restarter.decide_state(run, &state, false)?;
+            controls::holds_data(&self.restarter, run, &state, &again)?
+        };
+        if !holds_data {
+            self.skip_all(controls::UNTRUSTED, problem);
+        }
+        if !state.is_trusted(&run.recording.disks) {
+            let doubt = Doubt::new(
+                DoubtKind::IncompleteImage,
+                "the last image may lack writes to mapped files",
+            );
+            self.keep_unconfirmed(run, Failing::new(&state, attempt), doubt, None);
+        } else if !holds_data {
+            let doubt = controls::explain_untrusted(&mut self.restarter);
+            self.keep_unconfirmed(run, Failing::new(&state, attempt), doubt, None);
+        } else {
+            self.count_image(LAST_SHAPE);
+            self.on_failure(run, &state, None, attempt)?;
+        }
+        Ok(holds_data.then_some(cost))
+    }
+
+    fn skip_all(&mut self, reason: &str, details: Option<String>) {
+        let details = details.map(|details| format!(" ({details})")).unwrap_or_default();
+        self.gap = Some(format!("crash states were skipped: {reason}{details}"));
+        if self.counts.skipped.iter().all(|other| other != reason) && !self.restarter.is_interrupted() {
+            self.counts.skipped.push(reason.to_owned());
+        }
+    }
+
+    fn count_image(&mut self, shape: &str) {
+        self.counts.images += 1;
+        *self.shapes.entry(shape.to_owned()).or_default() += 1;
+    }
+
+    fn keep_unconfirmed(
+        &mut self,
+        run: Recorded<'_>,
+        mut failing: Failing,
+        doubt: Doubt,
+        first_crash: Option<&CrashRecord>,
+    ) {
+        failing.attempt = failing.attempt.with_doubt(doubt, self.restarter.record);
+        self.keep_open_failure(run, failing, first_crash);
+    }
+
+    /// Keeps the first restart that has a failure but no verdict, with its image. An unresolved one takes precedence.
+    fn keep_open_failure(&mut self, run: Recorded<'_>, failing: Failing, first_crash: Option<&CrashRecord>) {
+        let is_unresolved = !failing.attempt.decision.verdict.unresolved_failures().is_empty();
+        let is_better = self
+            .unconfirmed
+            .as_ref()
+            .is_none_or(|(_, was_unresolved)| is_unresolved > *was_unresolved);
+        if is_better && failing.attempt.has_open_failure() {
+            self.unconfirmed = Some((
+                Finding::new(&self.restarter, run, failing, first_crash),
+                is_unresolved,
+            ));
+        }
     }
 
     /// Single crashes come first, so that a finding has no second one that it does not need.
@@ -212,12 +265,11 @@ impl Search<'_> {
         records: bool,
     ) -> Result<Option<Attempt>> {
         let attempt = self.restarter.decide_state(run, &candidate.state, records)?;
-        if self.restarter.is_interrupted() {
+        if self.restarter.is_interrupted() && attempt.outcome() != RunOutcome::Invalid {
             return Ok(None);
         }
-        self.counts.images += 1;
+        self.count_image(&candidate.shape);
         self.counts.during_recovery += u64::from(first_crash.is_some());
-        *self.shapes.entry(candidate.shape.clone()).or_default() += 1;
         if let Some(assertions) = &attempt.ran.finished.output.assertions {
             let held = assertions.states.iter().filter(|(_, state)| state.has_held);
             self.held_assertions
@@ -232,8 +284,11 @@ impl Search<'_> {
         }
         match attempt.outcome() {
             RunOutcome::Valid => return Ok(Some(attempt)),
-            RunOutcome::Invalid => self.on_failure(run, candidate, first_crash, attempt)?,
-            _ => self.count_unknown(format!("a crash state has no verdict: {}", attempt.problem())),
+            RunOutcome::Invalid => self.on_failure(run, &candidate.state, first_crash, attempt)?,
+            _ => {
+                self.count_unknown(format!("a crash state has no verdict: {}", attempt.problem()));
+                self.keep_open_failure(run, Failing::new(&candidate.state, attempt), first_crash);
+            }
         }
         Ok(None)
     }
@@ -241,7 +296,7 @@ impl Search<'_> {
     fn on_failure(
         &mut self,
         run: Recorded<'_>,
-        candidate: &Candidate,
+        state: &CrashState,
         first_crash: Option<&CrashRecord>,
         attempt: Attempt,
     ) -> Result<()> {
@@ -254,16 +309,18 @@ impl Search<'_> {
             "confirming a failure on image {}: {problem}",
             self.counts.images
         ));
-        let mut failing = Failing {
-            state: candidate.state.clone(),
-            kinds: if is_new { new_kinds } else { attempt.kinds() },
-            attempt,
-            repeats: (1, 1),
-        };
+        let mut failing = Failing::new(state, attempt);
+        if is_new {
+            failing.kinds = new_kinds;
+        }
         match failing.confirm(&mut self.restarter, run, is_new)? {
-            Some(reason) => self.count_unknown(format!(
-                "a failure on a crash state is not confirmed, because {reason}. The failure: {problem}"
-            )),
+            Some(doubt) => {
+                self.count_unknown(format!(
+                    "a failure on a crash state is not confirmed, because {}. The failure: {problem}",
+                    doubt.message
+                ));
+                self.keep_unconfirmed(run, failing, doubt, first_crash);
+            }
             None => {
                 self.finding = Some(Finding::new(&self.restarter, run, failing, first_crash));
                 self.has_new_failure = is_new;
@@ -317,7 +374,7 @@ impl Search<'_> {
             }
             let attempt = self.restarter.try_state(run, &candidate.state, false)?;
             if attempt.kinds().is_superset(&kinds) {
-                return self.on_failure(run, candidate, None, attempt);
+                return self.on_failure(run, &candidate.state, None, attempt);
             }
         }
         Ok(())
@@ -332,7 +389,7 @@ impl Search<'_> {
         let (began, mut single) = (Instant::now(), SingleNodes::default());
         if let Some((control, first)) = controls::last_state(run).zip(by_shape.first())
             && run.recording.disks.len() > 1
-            && !self.restarter.exits_alone(run, &control, first.disk)?
+            && !self.restarter.fails_alone(run, &control, first.disk)?
             && began.elapsed() < restart_cost / 2
         {
             single.candidates.extend(by_shape.iter().cloned());
@@ -349,7 +406,7 @@ impl Search<'_> {
             let began = Instant::now();
             if self
                 .restarter
-                .exits_alone(run, &candidate.state, candidate.disk)?
+                .fails_alone(run, &candidate.state, candidate.disk)?
             {
                 single.false_exits += u32::from(self.try_image(run, &candidate, None, false)?.is_some());
             } else {
@@ -366,7 +423,7 @@ impl Search<'_> {
     }
 
     /// Adds the search to the run that will be stored.
-    fn finish(mut self, recorded: &mut ExecutedTest) -> Result<Option<Finding>> {
+    fn finish(mut self, recorded: &mut ExecutedTest, verdict: &VerdictRecord) -> Result<Option<Finding>> {
         self.counts.took_ms = (self.began.elapsed() - self.in_confirmation).as_millis() as u64;
         self.counts.shapes_seen = self.shapes.len() as u64;
         self.counts.shapes_tried = self.shapes.values().filter(|images| **images > 0).count() as u64;
@@ -374,15 +431,22 @@ impl Search<'_> {
             let problem = "no crash state was checked: the recording has no file operation at which a crash can be trusted";
             self.gap.get_or_insert_with(|| problem.to_owned());
         }
-        recorded.finished.interrupted |= self.restarter.is_interrupted();
+        let is_interrupted = self.restarter.is_interrupted();
+        let is_confirmed = self.finding.is_some();
+        let mut finding = self.finding.or(self.unconfirmed.map(|(finding, _)| finding));
+        // An excused failure already says why there is no verdict.
+        let is_explained = is_confirmed || finding.is_some() && self.counts.skipped.is_empty();
+        let (result, verdict) = finding.as_mut().map_or((recorded, verdict), Finding::run);
+        result.finished.interrupted |= is_interrupted && !is_confirmed;
         let gap = self
             .gap
-            .filter(|_| !recorded.finished.interrupted || self.counts.unknown > 0);
-        recorded
+            .filter(|_| !is_explained && (!result.finished.interrupted || self.counts.unknown > 0));
+        result
             .finished
             .coverage
             .add_gaps(gap.map(|message| Gap::new(GapKind::CrashStatesNotChecked, message)));
-        let result = self.finding.as_mut().map_or(recorded, Finding::run);
+        let ledger = std::mem::take(&mut self.restarter.ledger);
+        result.finished.incidents = ledger.into_incidents(verdict, self.has_new_failure);
         result.finished.coverage.crash_states = Some(self.counts);
         if let Some(assertions) = &mut result.finished.output.assertions {
             for message in self.held_assertions {
@@ -394,7 +458,7 @@ impl Search<'_> {
             SHAPES_FILE,
             serde_json::to_vec_pretty(&self.shapes).map_err(Error::harness)?,
         ));
-        Ok(self.finding)
+        Ok(finding)
     }
 }
 

@@ -107,6 +107,8 @@ pub(crate) enum Purpose {
     FinalRead,
     /// It shows whether the cluster accepts writes, and is not recorded.
     WriteCheck,
+    /// It shows whether its node serves as well as before the faults. Only a read is recorded.
+    Comparison,
 }
 
 /// A client's reaction to a response.
@@ -287,7 +289,11 @@ impl Client {
                 }
                 // A probe or a final read of an external system targets one replica, so it is not retried at another.
                 let stays = self.pinned_to_home
-                    || (self.external && matches!(open.purpose, Purpose::Probe | Purpose::FinalRead));
+                    || (self.external
+                        && matches!(
+                            open.purpose,
+                            Purpose::Probe | Purpose::FinalRead | Purpose::Comparison
+                        ));
                 if stays && (hint.is_none() || open.hops >= MAX_REDIRECTS) {
                     return Some(NextAction::End(open.given_up(error)));
                 }

@@ -3,9 +3,11 @@
 pub(crate) mod trial;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use perjury_checker::{Function, Key, Operation, Outcome, Value};
 use perjury_nemesis::{Node, stream};
+use perjury_verdict::requests::{Requests, Stage};
 use perjury_workloads::Call;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -26,6 +28,8 @@ const ENOUGH_MISSING: usize = 20;
 /// How many keys that were found at one node are read at the others too, which may have lost them.
 const MAX_REREAD_KEYS: usize = 500;
 
+const MAX_EXISTING: usize = 7;
+
 /// The fresh keys of a run.
 pub(crate) struct FreshKeys {
     rng: ChaCha8Rng,
@@ -39,8 +43,8 @@ pub(crate) struct FreshKeys {
     newest: Option<Key>,
     /// The workload's own keys that were not read since their last write.
     just_written: BTreeSet<Key>,
-    /// One of the workload's own keys that exists.
-    existing: Option<Key>,
+    /// The workload's own keys that were written last.
+    existing: VecDeque<Key>,
     last_fault_ns: Option<u64>,
     /// The nodes that have served a final read, each with its position in `first_reads`.
     readers: BTreeMap<Node, usize>,
@@ -48,6 +52,10 @@ pub(crate) struct FreshKeys {
     first_reads: Vec<(Key, Node)>,
     /// The acknowledged keys that a final read did not find.
     missing: BTreeSet<Key>,
+    /// The error of each write that definitely failed.
+    rejections: BTreeMap<Key, Arc<str>>,
+    /// How often the final reads of a key that may be absent got a familiar rejection.
+    familiar_failures: BTreeMap<Key, u32>,
     /// Whether missing keys may be legal, so that they are no reason to stop reading.
     may_lose_writes: bool,
 }
@@ -69,11 +77,13 @@ impl FreshKeys {
             unread: VecDeque::new(),
             newest: None,
             just_written: BTreeSet::new(),
-            existing: None,
+            existing: VecDeque::new(),
             last_fault_ns: None,
             readers: BTreeMap::new(),
             first_reads: Vec::new(),
             missing: BTreeSet::new(),
+            rejections: BTreeMap::new(),
+            familiar_failures: BTreeMap::new(),
             may_lose_writes,
         }
     }
@@ -100,10 +110,10 @@ impl FreshKeys {
         call
     }
 
-    /// Notes a call of an earlier run, which may have been redirected.
+    /// Notes a call of the trial or of an earlier run, which may have a fresh key.
     pub(crate) fn restore(&mut self, call: &Call) {
         if call.f == Function::Write && call.key.starts_with(PREFIX) {
-            self.is_acknowledged.insert(call.key.clone(), false);
+            self.is_acknowledged.entry(call.key.clone()).or_default();
         }
     }
 
@@ -133,8 +143,19 @@ impl FreshKeys {
                 self.newest = Some(key.clone());
                 self.written.push_front(key.clone());
             }
-            (Some(_), _) => self.written.push_back(key.clone()),
-            (None, Outcome::Ok) => self.existing = Some(key.clone()),
+            (Some(_), outcome) => {
+                let error = operation
+                    .completion
+                    .error
+                    .clone()
+                    .filter(|_| outcome == Outcome::Fail);
+                self.rejections.extend(error.map(|error| (key.clone(), error)));
+                self.written.push_back(key.clone());
+            }
+            (None, Outcome::Ok) if !self.existing.contains(key) => {
+                self.existing.push_front(key.clone());
+                self.existing.truncate(MAX_EXISTING);
+            }
             (None, _) => {}
         }
     }
@@ -145,6 +166,7 @@ impl FreshKeys {
         self.readers.clear();
         self.first_reads.clear();
         self.missing.clear();
+        self.familiar_failures.clear();
     }
 
     /// The final reads that follow a successful one at `node`. A node that fails thus never has many of them to retry.
@@ -179,13 +201,39 @@ impl FreshKeys {
         Some(self.first_reads[*position - 1].0.clone())
     }
 
-    /// Whether a final read of this key may fail. Some followers serve only keys that exist.
-    pub(crate) fn may_be_absent(&self, key: &Key) -> bool {
-        self.is_acknowledged.get(key) == Some(&false) || self.missing.contains(key)
+    /// Counts a final read at `node` that failed. It need not succeed if its key may be absent, and the store keeps giving a
+    /// rejection that it gave to the key's write, or when it was healthy. Some followers serve only keys that exist.
+    pub(crate) fn gives_up_reading(
+        &mut self,
+        read: &Operation,
+        node: Node,
+        requests: &Requests,
+        nodes: u16,
+    ) -> bool {
+        let (Some(key), Some(attempt)) = (&read.key, requests.last(Stage::FinalRead, node)) else {
+            return false;
+        };
+        let may_be_absent = self.is_acknowledged.get(key) == Some(&false) || self.missing.contains(key);
+        let is_familiar = requests
+            .of(Stage::Healthy)
+            .any(|healthy| attempt.repeats(healthy))
+            || self
+                .rejections
+                .get(key)
+                .is_some_and(|error| Some(error) == read.completion.error.as_ref());
+        if !may_be_absent || !is_familiar {
+            return false;
+        }
+        // Another node may serve it.
+        let failures = self.familiar_failures.entry(key.clone()).or_default();
+        *failures += 1;
+        *failures >= 2 * u32::from(nodes)
     }
 
-    /// A key that can be written even if fresh keys have filled the store.
-    pub(crate) fn existing_key(&self) -> Option<Key> {
-        self.existing.clone()
+    /// A key that can be written even if fresh keys have filled the store. It varies with `turn`, to reach every shard.
+    pub(crate) fn existing_key(&self, turn: u64) -> Option<Key> {
+        self.existing
+            .get((turn as usize).checked_rem(self.existing.len())?)
+            .cloned()
     }
 }

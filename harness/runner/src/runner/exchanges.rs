@@ -6,6 +6,8 @@ use perjury_checker::Value;
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_nemesis::Node;
 use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
+use perjury_verdict::{Circumstance, Failure, Incident};
+use perjury_workloads::Call;
 
 use crate::clients::{OpenOperation, Purpose};
 use crate::options::MS;
@@ -29,6 +31,15 @@ const ROUND_INTERVAL_NS: u64 = 250 * MS;
 
 /// The function under which transactions without a write are recorded.
 pub(super) const READ_ONLY_TXN: &str = "read-only txn";
+
+/// The function under which a call is recorded.
+pub(super) fn function_of(call: &Call) -> &str {
+    match call.f.name() {
+        // Followers may serve these and no others.
+        "txn" if !call.writes() => READ_ONLY_TXN,
+        name => name,
+    }
+}
 
 /// Whether a request was a read that found no value.
 fn found_nothing(f: &str, result: &Value) -> bool {
@@ -108,16 +119,21 @@ impl Runner {
             return;
         };
         let stage = match open.purpose {
+            // Even in the first moments, this is not how a healthy node responds.
+            Purpose::Workload
+                if !matches!(answer, Answer::Ok { .. })
+                    && !self.followers_reject()
+                    && self.baseline.must_read(asked, &open.call, self.options.nodes) =>
+            {
+                Stage::Main
+            }
             Purpose::Workload => self.main_stage(),
             Purpose::Probe => Stage::Recovery,
             Purpose::FinalRead => Stage::FinalRead,
             Purpose::WriteCheck => Stage::LastWrite,
+            Purpose::Comparison => Stage::Comparison,
         };
-        let f = match open.call.f.name() {
-            // Followers may serve these and no others.
-            "txn" if !open.call.writes() => READ_ONLY_TXN,
-            name => name,
-        };
+        let f = function_of(&open.call);
         let exchange = Exchange {
             f: Some(f.to_owned()),
             is_known_size: stage == Stage::FinalRead && self.baseline.is_known_size(&open.call),
@@ -126,10 +142,19 @@ impl Runner {
         if let Some(watch) = self.watch.as_mut().filter(|_| self.phase == Phase::Main) {
             watch.on_answer(&exchange, open, answer);
         }
+        if self.phase == Phase::Main && self.faults.records().is_empty() {
+            self.seen.requests.count_early(&exchange);
+        }
+        if stage == Stage::Healthy {
+            self.baseline.on_early_answer(asked, &open.call, exchange.ending);
+        }
         let is_like_probe = self.probes_with_writes() && open.call.value != Value::Nil;
         // A follower may know that a key is absent, and reject all other reads.
         if matches!(answer, Answer::Ok { value, .. } if found_nothing(f, value)) {
             return self.seen.requests.record(exchange);
+        }
+        if stage == Stage::FinalRead && exchange.ending == Ending::Ok && matches!(f, "read" | READ_ONLY_TXN) {
+            self.baseline.served_read = Some((asked, open.call.clone()));
         }
         if matches!(f, "read" | READ_ONLY_TXN)
             && exchange.ending == Ending::Ok
@@ -267,6 +292,22 @@ impl Runner {
                 self.send_read_probe(node, stage, out);
             }
         }
+    }
+
+    /// Gives up the final read of a key that may be absent.
+    pub(crate) fn skip_final_read(&mut self, open: &OpenOperation, error: &str) {
+        self.final_reads.skip(self.now_ns);
+        for failing in self.seen.requests.failing_reads.values_mut() {
+            failing.remove(&*open.call.key);
+        }
+        let failure = Failure::FinalReadsFailed {
+            reads: 1,
+            limit_ms: self.options.recovery_limit_ms,
+            error: format!("{}: {error}", open.call.key),
+        };
+        self.seen
+            .incidents
+            .push(Incident::new(Circumstance::AbsentKey, &failure));
     }
 
     /// Records the end of a final read. Returns whether it failed, and goes to the next node.

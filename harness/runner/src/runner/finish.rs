@@ -8,7 +8,7 @@ use super::Runner;
 use super::recovery::WriteCheck;
 use crate::availability::has_written;
 use crate::finished::{ClusterFacts, FinishedTest};
-use crate::options::MS;
+use crate::options::{Failover, MS};
 use crate::step::Phase;
 
 impl Runner {
@@ -37,6 +37,9 @@ impl Runner {
                 recovery_limit_ms: self.options.recovery_limit_ms,
                 reads_may_block: external.probes_with_writes,
                 has_own_operations: external.has_own_operations,
+                is_stateless_service: external.has_stores
+                    && !external.reports_leader
+                    && external.failover == Failover::Never,
                 ..TestFacts::default()
             },
             phases: self.phases,
@@ -65,6 +68,11 @@ impl Runner {
                 roles => roles,
             },
             failover_ms: external.failover.assumed_ms(),
+            declared_failover_ms: match external.failover {
+                Failover::WithinMs(ms) => Some(ms),
+                Failover::Unknown | Failover::Never => None,
+            },
+            is_resumed: self.restart.is_some(),
             failed_write_check: self.write_check.as_ref().and_then(WriteCheck::failing),
             max_outage_ms: external.max_outage_ms,
         };
@@ -75,9 +83,7 @@ impl Runner {
             realized: main
                 .and_then(|(begin, end)| self.pacing.into_realized(end.checked_sub(begin)?.div_ceil(MS))),
             history,
-            key_problem: self
-                .key_trial
-                .and_then(|trial| Some((trial.failure, trial.problem?))),
+            fixed_keys: self.fixed_keys,
             faults,
             observations,
             cluster,

@@ -1,5 +1,6 @@
 //! The runner's state machine: it receives inputs with their times, and returns actions.
 
+mod comparison;
 mod exchanges;
 mod final_marks;
 mod finish;
@@ -35,6 +36,7 @@ use crate::rate_limiter::RateLimiter;
 use crate::record::HistoryRecorder;
 use crate::step::{Action, Answer, ClusterView, DRIVER_TIMEOUT, Input, Notice, Phase, Receipt};
 use crate::timers::{Timer, Timers};
+use comparison::Comparison;
 use exchanges::OpenProbe;
 use pacing::Pacing;
 use recovery::WriteCheck;
@@ -99,6 +101,7 @@ pub struct Runner {
     pub(crate) is_heal_incomplete: bool,
     pub(crate) has_final_reads: bool,
     pub(crate) write_check: Option<WriteCheck>,
+    comparison: Option<Comparison>,
     pub(crate) faults: FaultSchedule,
     pub(crate) recorder: HistoryRecorder,
     pub(crate) counter: CoverageCounter,
@@ -106,6 +109,8 @@ pub struct Runner {
     pub(crate) final_reads: FinalReads,
     pub(crate) fresh_keys: Option<FreshKeys>,
     pub(crate) key_trial: Option<Trial>,
+    /// Why the test has to begin again without fresh keys.
+    fixed_keys: Option<String>,
     pub(crate) pace: RateLimiter,
     pub(crate) pacing: Pacing,
     /// Only for external systems.
@@ -178,6 +183,7 @@ impl Runner {
             is_heal_incomplete: false,
             has_final_reads: false,
             write_check: None,
+            comparison: None,
             pacing: Pacing::new(external, &plan),
             faults: FaultSchedule::new(plan, options.nodes, external.is_some()),
             recorder,
@@ -188,6 +194,7 @@ impl Runner {
                 .filter(|one| one.fresh_keys)
                 .map(|_| FreshKeys::new(options.seed, has_prefix_durability)),
             key_trial: None,
+            fixed_keys: None,
             pace: RateLimiter::new(&options),
             watch: external.map(|external| FailoverWatch::new(options.nodes, external)),
             call_log: external.filter(|one| one.keeps_checkpoints).map(|_| CallLog {
@@ -296,7 +303,7 @@ impl Runner {
             Input::NodeDied { node, reason } => self.on_died(node, reason, out),
             Input::NodeRestarted { node, reason } => {
                 self.restarts += 1;
-                self.record_crash(node, reason, out);
+                self.on_crash(node, reason, true, out);
             }
             Input::NodeDamaged(node) => self.excuse(node),
             Input::NodeRetired(node) => {
@@ -395,31 +402,32 @@ impl Runner {
             return;
         }
         self.faults.see_death(node);
-        self.record_crash(node, reason, out);
+        self.on_crash(node, reason, false, out);
         // The violation is proven, so end the main phase.
         self.stopping = true;
     }
 
-    fn record_crash(&mut self, node: Node, reason: String, out: &mut Vec<Action>) {
-        out.push(Action::Notice(Notice::NodeDied {
-            at: self.now_ns,
-            node,
-            reason: reason.clone(),
-        }));
-        if self.phase == Phase::Start {
-            if let Some(trial) = &mut self.key_trial {
-                trial.on_crash();
-            }
+    fn on_crash(&mut self, node: Node, reason: String, is_restarted: bool, out: &mut Vec<Action>) {
+        if let Some(trial) = &mut self.key_trial {
+            trial.on_crash(self.now_ns, node, reason, is_restarted);
+        } else if self.phase == Phase::Start {
             let message = format!("the cluster could not be set up: {node} died: {reason}");
             self.harness_errors
                 .push(HarnessError::new(HarnessErrorKind::StartFailed, message));
+            let at = self.now_ns;
+            out.push(Action::Notice(Notice::NodeDied { at, node, reason }));
         } else {
-            self.failures.push(Failure::NodeDied {
-                node,
-                at: self.now_ns,
-                reason,
-            });
+            self.record_crash(self.now_ns, node, reason, out);
         }
+    }
+
+    fn record_crash(&mut self, at: u64, node: Node, reason: String, out: &mut Vec<Action>) {
+        out.push(Action::Notice(Notice::NodeDied {
+            at,
+            node,
+            reason: reason.clone(),
+        }));
+        self.failures.push(Failure::NodeDied { node, at, reason });
     }
 
     /// Whether the system has failed, other than by crashes after which the test went on.
@@ -447,8 +455,8 @@ impl Runner {
     }
 
     fn handle_answer(&mut self, attempt: u64, receipt: Receipt, answer: Answer, out: &mut Vec<Action>) {
-        if let Some(trial) = self.key_trial.as_mut().filter(|one| one.attempt == Some(attempt)) {
-            return trial.on_answer(self.now_ns, answer, receipt.contact, self.options.start_limit_ms);
+        if self.on_trial_answer(attempt, &answer, receipt) {
+            return;
         }
         let slot = (attempt % self.slots()) as usize;
         let responder = receipt.responder;

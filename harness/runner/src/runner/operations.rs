@@ -47,12 +47,13 @@ impl Runner {
         let state = &mut self.clients[client];
         // A guarantee per session does not cover a client that moves to another node.
         let has_sessions = self.options.external.as_ref().is_some_and(|one| one.pins_clients);
-        if has_sessions && purpose == Purpose::FinalRead {
+        if has_sessions && matches!(purpose, Purpose::FinalRead | Purpose::Comparison) {
             state.retire_client(self.options.concurrency);
         }
         let deadline_ns = self.now_ns.saturating_add(patience_ms.saturating_mul(MS));
         let operation = match purpose {
             Purpose::WriteCheck => UNRECORDED,
+            Purpose::Comparison if call.writes() => UNRECORDED,
             _ => self.recorder.invoke(self.now_ns, state.process, node, &call, out),
         };
         state.begin_operation(operation, call, node, self.now_ns..deadline_ns, purpose);
@@ -137,6 +138,16 @@ impl Runner {
             self.idle.push_back(client);
             return self.on_write_checked(&open, end);
         }
+        if open.purpose == Purpose::Comparison {
+            if open.operation != UNRECORDED {
+                let operation = self
+                    .recorder
+                    .complete(self.now_ns, open.operation, end.clone(), out);
+                self.counter.on_completed(operation);
+            }
+            self.idle.push_back(client);
+            return self.on_compared(&open, end);
+        }
         let (error, is_final) = (end.error.clone(), open.purpose == Purpose::FinalRead);
         let operation = self.recorder.complete(self.now_ns, open.operation, end, out);
         self.counter.on_completed(operation);
@@ -149,8 +160,15 @@ impl Runner {
             if is_final && outcome == Outcome::Ok {
                 self.final_reads
                     .continue_with(keys.next_final_reads(open.node, operation));
-            } else if is_final && keys.may_be_absent(&open.call.key) {
-                self.final_reads.skip(self.now_ns);
+            } else if is_final
+                && keys.gives_up_reading(
+                    operation,
+                    open.first_node,
+                    &self.seen.requests,
+                    self.options.nodes,
+                )
+            {
+                self.skip_final_read(&open, error.as_deref().unwrap_or_default());
                 return self.idle.push_back(client);
             }
         }

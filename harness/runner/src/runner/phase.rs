@@ -13,7 +13,6 @@ use perjury_verdict::requests::Stage;
 use perjury_verdict::{Failure, HarnessError, HarnessErrorKind};
 use perjury_workloads::GapKind;
 
-use super::recovery::WriteCheck;
 use crate::clients::Purpose;
 use crate::fresh_keys::NEAR_FAULT_MS;
 use crate::options::MS;
@@ -74,8 +73,10 @@ impl Runner {
 
     fn planned_end_ns(&self) -> u64 {
         let options = &self.options;
-        if let Some(check) = self.write_check.as_ref().filter(|_| self.phase == Phase::Final) {
-            return check.began_ns.saturating_add(options.recovery_limit_ms * MS);
+        let last_step = self.comparison.as_ref().map(|comparison| comparison.began_ns);
+        let last_step = last_step.or(self.write_check.as_ref().map(|check| check.began_ns));
+        if let Some(began_ns) = last_step.filter(|_| self.phase == Phase::Final) {
+            return began_ns.saturating_add(options.recovery_limit_ms * MS);
         }
         let lasts_ms = match self.phase {
             // The trial has limits of its own.
@@ -278,7 +279,9 @@ impl Runner {
             self.finish_test(out);
             return;
         }
-        if self.write_check.is_some() {
+        if self.comparison.is_some() {
+            self.compare(out);
+        } else if self.write_check.is_some() {
             self.check_writes(out);
         } else if self.final_reads.is_empty() && !self.is_busy() {
             if self.continue_after_reads(out) {
@@ -288,8 +291,7 @@ impl Runner {
             if !self.options.checks_writes || self.has_lasting_failure() {
                 return self.finish_test(out);
             }
-            self.write_check = Some(WriteCheck::new(self.now_ns));
-            self.check_writes(out);
+            self.compare_reads(out);
         } else if self.is_due() {
             let open = self.clients.len() - self.idle.len();
             let error = self

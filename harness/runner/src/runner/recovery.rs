@@ -11,7 +11,7 @@ use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Outcome, Value};
 use perjury_nemesis::Node;
 use perjury_verdict::requests::{Ending, Stage};
-use perjury_verdict::{Failure, Recovery, RecoveryEvidence};
+use perjury_verdict::{Circumstance, Failure, Incident, Recovery, RecoveryEvidence};
 use perjury_workloads::{Call, GapKind};
 
 use super::exchanges::READ_ONLY_TXN;
@@ -131,6 +131,7 @@ impl Runner {
                 return self.finish_test(out);
             }
         }
+        self.note_erroring_followers();
         // Final reads must begin after the last acknowledgement.
         self.end_all("unanswered", out);
         let requests = &self.seen.requests;
@@ -173,6 +174,30 @@ impl Runner {
         if rests_ms > 0 {
             let until_ns = self.now_ns.saturating_add(rests_ms.saturating_mul(MS));
             self.final_reads.pause_until(until_ns, &mut self.timers);
+        }
+    }
+
+    /// Records the followers that only comparison with the start separates from broken nodes.
+    fn note_erroring_followers(&mut self) {
+        let requests = &self.seen.requests;
+        let followers = self
+            .recovery
+            .iter()
+            .filter(|one| one.evidence == Some(RecoveryEvidence::Rejected));
+        let nodes = Vec::from_iter(followers.filter_map(|one| {
+            let has_served = requests
+                .exchanges
+                .iter()
+                .any(|other| other.node == one.node && other.is_served());
+            let probe = requests.last(Stage::Recovery, one.node)?;
+            (probe.is_server_error() && !has_served).then(|| (one.node, probe.error.clone()))
+        }));
+        if !nodes.is_empty() {
+            let limit_ms = self.options.recovery_limit_ms;
+            let failure = Failure::DidNotRecover { nodes, limit_ms };
+            self.seen
+                .incidents
+                .push(Incident::new(Circumstance::Follower, &failure));
         }
     }
 
@@ -229,12 +254,12 @@ impl Runner {
         fallback
     }
 
-    /// Tries writes at all nodes in turn, and ends the test when one is accepted or the time is up. They overlap, because
+    /// Tries writes at all nodes in turn, until one is accepted or the time is up. They overlap, because
     /// followers may let a write wait.
     pub(crate) fn check_writes(&mut self, out: &mut Vec<Action>) {
         let Some(check) = &self.write_check else { return };
         if check.is_over {
-            return self.finish_test(out);
+            return self.compare_writes(out);
         }
         if self.is_due() {
             self.report_no_write();
@@ -256,14 +281,8 @@ impl Runner {
             check.next_ns = self.now_ns + pause_ns;
             self.timers.set(check.next_ns, Timer::Final);
         }
-        let Some(mut call) = write else { return };
-        if call.f.name() == "acquire" {
-            // An indeterminate acquire may hold one of the workload's locks forever.
-            call.key = format!("{PROBE_KEY}{attempts}").into();
-        }
-        if let Some(key) = self.fresh_keys.as_ref().and_then(FreshKeys::existing_key) {
-            call.key = key;
-        }
+        let Some(call) = write else { return };
+        let call = self.with_writable_key(call);
         self.idle.pop_front();
         self.seen.tried_write = true;
         self.invoke_at(
@@ -273,6 +292,22 @@ impl Runner {
             Purpose::WriteCheck,
             out,
         );
+    }
+
+    /// Gives a write that is not in the history a key that should accept it.
+    pub(crate) fn with_writable_key(&self, mut call: Call) -> Call {
+        if call.f.name() == "acquire" {
+            // An indeterminate acquire may hold one of the workload's locks forever.
+            call.key = format!("{PROBE_KEY}{}", self.next_attempt).into();
+        }
+        if let Some(key) = self
+            .fresh_keys
+            .as_ref()
+            .and_then(|keys| keys.existing_key(self.next_attempt))
+        {
+            call.key = key;
+        }
+        call
     }
 
     pub(crate) fn on_write_checked(&mut self, write: &OpenOperation, end: OperationResult) {

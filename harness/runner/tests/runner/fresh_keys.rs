@@ -6,8 +6,9 @@ use std::ops::Range;
 
 use perjury_checker::{Function, Key, Operation, Value};
 use perjury_runner::{Answer, Attempt, FinishedTest, Receipt};
+use perjury_verdict::ExcuseKind;
 
-use crate::scenario::{END_MS, MS, Scenario, rejected, success, verdict_of};
+use crate::scenario::{END_MS, MS, Scenario, rejected, success, unknown, verdict_of};
 
 type Data = BTreeMap<Key, Value>;
 
@@ -77,33 +78,101 @@ fn each_is_read_at_every_node() {
     assert_eq!(readers.borrow().len(), 3);
 }
 
+fn exit_code(finished: &FinishedTest) -> u8 {
+    finished.summarize(&Default::default()).exit_code
+}
+
+fn is_trial(attempt: &Attempt) -> bool {
+    attempt.call.key.starts_with("new") && !attempt.call.key.contains(char::is_numeric)
+}
+
 #[test]
-fn only_acknowledged_keys_have_to_be_readable() {
-    for accepts_write in [false, true] {
+fn a_key_may_be_unreadable_only_if_its_write_got_the_same_rejection() {
+    for (write, read, expected) in [
+        (Some(rejected()), rejected(), 0),
+        (None, rejected(), 1),
+        (Some(unknown("timeout")), unknown("500 corrupt record"), 1),
+        (Some(rejected()), unknown("500 corrupt record"), 1),
+    ] {
         let finished = run(1, |_, Attempt { call, .. }, _| {
-            (&*call.key == "new5" && !(accepts_write && call.writes())).then(rejected)
+            match (&*call.key, call.writes()) {
+                ("new5", true) => write.clone(),
+                ("new5", false) => Some(read.clone()),
+                _ => None,
+            }
         });
-        assert_eq!(finished.has_final_reads, !accepts_write);
+        let summary = verdict_of(&finished);
+        assert_eq!(summary.exit_code, expected, "{write:?} {read:?}");
+        assert_eq!(
+            summary
+                .excused
+                .iter()
+                .any(|one| one.excuse == ExcuseKind::AbsentKey),
+            expected == 0
+        );
     }
 }
 
 #[test]
-fn rejecting_followers_pass_the_trial_and_a_dropped_write_is_no_sign_of_fixed_keys() {
-    for (drops, expected) in [
-        (false, None),
-        (true, Some(perjury_runner::TrialFailure::MissedWrite)),
-    ] {
+fn rejecting_followers_pass_the_trial_and_a_dropped_write_is_a_violation() {
+    for (dropped, expected) in [(u32::MAX, 0), (0, 1), (1, 1), (7, 1)] {
         let writes = Cell::new(0);
         let finished = run(1, |_, attempt, _| match attempt.node.0 {
-            3 => (drops && attempt.call.writes() && writes.replace(writes.get() + 1) % 10 == 0).then(success),
+            3 => (attempt.call.writes() && writes.replace(writes.get() + 1) == dropped).then(success),
             _ => Some(rejected()),
         });
-        assert_eq!(finished.key_problem.map(|(failure, _)| failure), expected);
+        assert_eq!(
+            (exit_code(&finished), finished.fixed_keys),
+            (expected, None),
+            "{dropped}"
+        );
     }
 }
 
 #[test]
-fn a_store_with_few_slots_fails_the_trial_before_the_history_begins() {
+fn keys_are_fixed_if_fresh_ones_never_work_or_fill_the_store() {
+    let stores: [fn(&Attempt, &mut Data) -> Option<Answer>; 3] = [
+        |attempt, _| is_trial(attempt).then(rejected),
+        |attempt, _| is_trial(attempt).then(success),
+        |Attempt { call, .. }, data| {
+            (call.writes() && data.len() >= 9 && !data.contains_key(&call.key)).then(rejected)
+        },
+    ];
+    for (index, store) in stores.into_iter().enumerate() {
+        assert!(
+            run(1, |_, attempt, data| store(attempt, data))
+                .fixed_keys
+                .is_some(),
+            "{index}"
+        );
+    }
+}
+
+#[test]
+fn an_outage_in_the_trial_is_measured_and_keeps_fresh_keys() {
+    for from_ms in [0, 5] {
+        let finished = run(1, |now_ms, attempt, _| {
+            (attempt.call.writes() && (from_ms..8_000).contains(&now_ms)).then(|| unknown("500 no quorum"))
+        });
+        assert_eq!((exit_code(&finished), &finished.fixed_keys), (0, &None));
+        let outage_ms = finished
+            .availability
+            .longest_outage
+            .map_or(0, |outage| outage.lasted_ns / MS);
+        assert_eq!(outage_ms > 7_000, from_ms > 0);
+    }
+}
+
+#[test]
+fn an_acknowledged_key_that_cannot_be_read_is_a_violation() {
+    let finished = run(1, |_, attempt, data| {
+        (is_trial(attempt) && !attempt.call.writes() && data.len() > 16).then(|| unknown("500 bad checksum"))
+    });
+    assert_eq!((exit_code(&finished), finished.fixed_keys), (1, None));
+}
+
+#[test]
+fn a_store_with_few_slots_is_unknown_and_keeps_its_counterexample() {
     let slot = |key: &Key| {
         key.bytes()
             .fold(0, |hash, byte| (hash * 31 + u32::from(byte)) % 1024)
@@ -117,5 +186,15 @@ fn a_store_with_few_slots_fails_the_trial_before_the_history_begins() {
         }
         None
     });
-    assert!(finished.key_problem.is_some() && finished.history.operations.is_empty());
+    let summary = finished.summarize(&Default::default());
+    assert_eq!(
+        (summary.exit_code, summary.excused[0].excuse),
+        (2, ExcuseKind::SharedSlots)
+    );
+    assert!(
+        summary.excused[0]
+            .finding
+            .as_ref()
+            .is_some_and(|finding| !finding.witnesses.is_empty())
+    );
 }

@@ -4,15 +4,15 @@ use std::path::Path;
 
 use nix::sys::signal::Signal;
 use perjury_engine::{Error, Result};
-use perjury_results::hunt::{HuntRecord, KINDS_VERSION, RunGroup};
+use perjury_results::hunt::{HuntRecord, RunGroup};
 use perjury_verdict::NamedFailure;
-use perjury_verdict::failure_kinds::CRASH;
+use perjury_verdict::failure_kinds::{CRASH, as_stale_read};
 
 /// The failures that an earlier hunt found.
 #[derive(Debug, Default)]
 pub struct Baseline {
     findings: Vec<RunGroup>,
-    has_former_kinds: bool,
+    kinds_version: u32,
 }
 
 impl Baseline {
@@ -29,7 +29,7 @@ impl Baseline {
             )));
         }
         Ok(Baseline {
-            has_former_kinds: record.kinds_version < KINDS_VERSION,
+            kinds_version: record.kinds_version,
             findings: record.findings,
         })
     }
@@ -39,9 +39,28 @@ impl Baseline {
         self.findings.iter().map(|finding| &*finding.kind).collect()
     }
 
+    /// A warning if it is too old to separate lost writes from the stale reads that it has.
+    pub(super) fn warning(&self) -> Option<String> {
+        let is_stale_read =
+            |kind: &&str| as_stale_read(&kind.replace("stale read", "lost write")).as_deref() == Some(kind);
+        let kind = self
+            .kinds()
+            .into_iter()
+            .find(is_stale_read)
+            .filter(|_| self.kinds_version < 2)?;
+        Some(format!(
+            "warning: the baseline is from a version in which \"{kind}\" included lost writes, so those count as known too\n\
+             hint: renew it to separate them"
+        ))
+    }
+
     pub(super) fn contains(&self, failure: &NamedFailure) -> bool {
         self.findings.iter().any(|finding| {
-            if !self.has_former_kinds {
+            if self.kinds_version < 2 && as_stale_read(&failure.kind).is_some_and(|kind| kind == finding.kind)
+            {
+                return true;
+            }
+            if self.kinds_version > 0 {
                 return finding.kind == failure.kind;
             }
             failure.is_named(&finding.kind)

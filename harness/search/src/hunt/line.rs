@@ -49,6 +49,12 @@ pub struct RunLine {
     /// The excused failures that are not known.
     #[serde(default)]
     pub(super) excused: Vec<CountedFailure>,
+    /// The failures that are neither proven nor known, and that keep the hunt from passing.
+    #[serde(default)]
+    pub(super) unresolved: Vec<CountedFailure>,
+    /// How often each kind of failure was allowed.
+    #[serde(default)]
+    pub(super) allowed: BTreeMap<String, u64>,
     /// Whether it repeats the run of the same seed with less load.
     #[serde(default)]
     pub(super) is_repeat: bool,
@@ -83,6 +89,8 @@ impl RunLine {
             counterexamples: BTreeMap::new(),
             unchecked: BTreeSet::new(),
             excused: Vec::new(),
+            unresolved: Vec::new(),
+            allowed: BTreeMap::new(),
             is_repeat: false,
             assertions: BTreeMap::new(),
             log_reports: Vec::new(),
@@ -108,6 +116,8 @@ impl RunLine {
             },
             failures,
             excused: run.excused.iter().map(|(failure, _)| failure.clone()).collect(),
+            unresolved: run.unresolved.clone(),
+            allowed: verdict.allowed_failures(),
             crash_states: counts.crash_states.clone(),
             doubt: run.doubt.clone(),
             assertions: verdict.assertions.clone(),

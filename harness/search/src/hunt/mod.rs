@@ -172,7 +172,7 @@ impl Examined {
             // The run's own headline is about its known failure.
             (RunClass::HarnessError, Some(error), _) if !run.failures.is_empty() => error.clone(),
             // It may have no room for the reason.
-            (RunClass::Unknown, _, Some(gap)) if run.excused.is_empty() => {
+            (RunClass::Unknown, _, Some(gap)) if run.excused.is_empty() && run.unresolved.is_empty() => {
                 format!("Coverage was too low: {gap}")
             }
             (RunClass::Unknown, _, Some(gap)) => format!("The evidence is inconclusive: {gap}"),
@@ -225,6 +225,9 @@ impl Hunt<'_> {
         }
         if let Some(reason) = &self.choices.crash_obstacle {
             listener(Event::Note(format!("no crash states: {reason}")));
+        }
+        if let Some(warning) = self.baseline.warning() {
+            listener(Event::Note(warning));
         }
         let (began, mut tally, mut error) = (Instant::now(), self.initial_tally(), None);
         let (baseline, table) = (&self.baseline, &self.choices.system_file.hunt);
@@ -305,6 +308,7 @@ impl Hunt<'_> {
                         Ok(one) if one.counted.class == RunClass::Unknown && tally.learns_from(&one.line) => {
                             one.line.workload = None
                         }
+                        Ok(one) if !one.line.unresolved.is_empty() => one.line.workload = None,
                         _ => {
                             listener(Event::Note(reason));
                             continue;

@@ -127,6 +127,8 @@ pub struct Tally {
     open: Vec<Group>,
     /// The kinds of all excused failures, including the settled ones.
     excused_kinds: BTreeSet<String>,
+    unresolved: Vec<Group>,
+    allowed: BTreeMap<String, u64>,
     unchecked: BTreeMap<String, u64>,
     /// Whether any run satisfied each assertion.
     assertions: BTreeMap<String, bool>,
@@ -184,6 +186,12 @@ impl Tally {
             counterexample: Vec::new(),
             first_panic: line.first_panic.clone(),
         };
+        for failure in line.unresolved {
+            let mut unresolved = group(failure.kind);
+            unresolved.first.headline = failure.description;
+            unresolved.crash = None;
+            unresolved.add_to(&mut self.unresolved);
+        }
         for failure in line.excused {
             let mut open = group(failure.kind);
             open.first.headline = failure.description;
@@ -225,6 +233,9 @@ impl Tally {
         for what in &line.unchecked {
             *self.unchecked.entry(what.clone()).or_default() += 1;
         }
+        for (what, count) in &line.allowed {
+            *self.allowed.entry(what.clone()).or_default() += count;
+        }
         for (message, held) in &line.assertions {
             *self.assertions.entry(message.clone()).or_default() |= held;
         }
@@ -241,11 +252,15 @@ impl Tally {
         }
     }
 
-    /// Whether a run has an excused failure or a report in its logs, or is the first to satisfy an assertion.
+    /// Whether a run has an excused or allowed failure or a report in its logs, or is the first to satisfy an assertion.
     pub(super) fn learns_from(&self, line: &RunLine) -> bool {
         let satisfies =
             |(message, held): (&String, &bool)| *held && self.assertions.get(message) != Some(&true);
-        !line.excused.is_empty() || !line.log_reports.is_empty() || line.assertions.iter().any(satisfies)
+        !line.excused.is_empty()
+            || !line.unresolved.is_empty()
+            || !line.allowed.is_empty()
+            || !line.log_reports.is_empty()
+            || line.assertions.iter().any(satisfies)
     }
 
     /// Whether a run is the first with one of its kinds of failure or harness error.
@@ -274,7 +289,9 @@ impl Tally {
                 .any(|one| one.kind == kind && one.first.stored.is_some())
         };
         let mut kinds = line.excused.iter().map(|failure| &failure.kind);
+        let mut unresolved = line.unresolved.iter();
         kinds.any(|kind| !self.excused_kinds.contains(kind) || stays_open && !is_kept(kind))
+            || unresolved.any(|failure| self.unresolved.iter().all(|group| group.kind != failure.kind))
     }
 
     /// The open excused failures by kind, each with a run that was kept if there is one.
@@ -307,6 +324,7 @@ impl Tally {
             unknown: self.runs() - self.count(RunOutcome::Valid) - invalid - harness_errors,
             harness_errors,
             exceeded_budgets: 0,
+            unresolved: self.unresolved.iter().map(|group| group.kind.clone()).collect(),
             lacks_images: self.crash_states.are_required
                 && (self.crash_states.images == 0 || self.crash_states.unknown > 0),
             unknown_images: self.crash_states.unknown,
@@ -368,12 +386,13 @@ impl Tally {
         for message in self.totals().unsatisfied_assertions {
             text += &format!("assertion never satisfied: {message}\n");
         }
-        for group in self.excused() {
-            text += &format!(
-                "excused: {}{}",
-                group.describe(),
-                group.describe_run(&|_, _| None)
-            );
+        for (what, count) in &self.allowed {
+            text += &format!("allowed {}: {what}\n", plural(*count, "time"));
+        }
+        let excused = self.excused();
+        let unresolved = self.unresolved.iter().map(|group| ("unresolved", group));
+        for (word, group) in excused.iter().map(|group| ("excused", group)).chain(unresolved) {
+            text += &format!("{word}: {}{}", group.describe(), group.describe_run(&|_, _| None));
         }
         for group in self.findings(false).chain(self.harness_errors()) {
             text += &group.describe();
@@ -412,9 +431,8 @@ impl Tally {
                 .chain(self.findings(true))
                 .map(record)
                 .collect(),
-            excused: self
-                .excused()
-                .iter()
+            allowed: self.allowed.clone(),
+            excused: (self.unresolved.iter().chain(&self.excused()))
                 .map(|group| group.to_record(&|_, _| None))
                 .collect(),
             unchecked: self.unchecked.clone(),
@@ -458,6 +476,8 @@ impl Tally {
             "found": self.findings(false).map(describe).collect::<Vec<_>>(),
             "known": self.findings(true).map(describe).collect::<Vec<_>>(),
             "excused": self.excused().iter().map(describe).collect::<Vec<_>>(),
+            "unresolved": self.unresolved.iter().map(describe).collect::<Vec<_>>(),
+            "allowed": self.allowed,
             "unchecked": self.unchecked,
             "unsatisfied_assertions": totals.unsatisfied_assertions,
             "log_reports": BTreeMap::from_iter(self.log_reports.values().cloned()),

@@ -22,6 +22,8 @@ pub struct Totals {
     pub harness_errors: u64,
     /// The cost budgets that the median run exceeded.
     pub exceeded_budgets: u64,
+    /// The kinds of failure that were neither proven nor ruled out.
+    pub unresolved: Vec<String>,
     /// The workloads that had neither a valid nor an invalid run.
     pub unknown_workloads: Vec<String>,
     /// The assertions that some run has to satisfy, and none did.
@@ -33,13 +35,14 @@ pub struct Totals {
 }
 
 impl Totals {
-    /// Valid only if each workload had a valid run, each assertion was satisfied, and no run failed.
+    /// Valid only if each workload had a valid run, each assertion was satisfied, and no failure is proven or unresolved.
     pub fn exit_code(&self) -> u8 {
         if self.failed + self.exceeded_budgets > 0 {
             exit::VIOLATION
         } else if self.harness_errors > 0 {
             exit::HARNESS
         } else if self.unknown == self.runs
+            || !self.unresolved.is_empty()
             || self.lacks_images
             || !self.unknown_workloads.is_empty()
             || !self.unsatisfied_assertions.is_empty()
@@ -83,6 +86,12 @@ impl Totals {
             exit::VIOLATION if self.failed > 0 => format!("{} of {runs} failed", self.failed),
             exit::VIOLATION => format!("{} exceeded", plural(self.exceeded_budgets, "cost budget")),
             exit::HARNESS => format!("{} of {runs} had a harness error", self.harness_errors),
+            exit::UNKNOWN if !self.unresolved.is_empty() => {
+                format!(
+                    "unknown: a failure was neither proven nor ruled out in {runs}: {}",
+                    self.unresolved.join("; ")
+                )
+            }
             exit::UNKNOWN if self.lacks_images && self.unknown_images > 0 => {
                 format!("unknown: {images} had an unconfirmed failure or no verdict")
             }

@@ -9,6 +9,7 @@ use perjury_engine::{Environment, Error, Events, Result, Target, TestSpec};
 use perjury_external::system_file::systems;
 use perjury_results::regression::RegressionResult;
 use perjury_results::{Evidence, RunOutcome, plural};
+use perjury_verdict::ExcuseKind;
 
 use crate::launcher::{Launcher, ScratchRun};
 pub(crate) use file::RegressionFile;
@@ -127,7 +128,7 @@ impl Regression {
             })
     }
 
-    /// Runs it with consecutive seeds until enough runs have passed, or one has a violation or a harness error. Unless it
+    /// Runs it with consecutive seeds until enough runs have passed, or one has a violation, an unresolved failure or a harness error. Unless it
     /// passes, its last run is kept in `store`.
     pub fn run(
         &self,
@@ -147,6 +148,7 @@ impl Regression {
             found: None,
             reason: None,
             kept: None,
+            allowed: Default::default(),
         };
         events.note(format_args!(
             "{}: testing {} for \"{}\"; {} must pass",
@@ -203,7 +205,30 @@ impl Regression {
             let evidence = scratch.evidence()?;
             let (faults, coverage) = (effective_faults(&evidence), &self.file.coverage);
             let outcome = coverage.count(verdict, faults);
+            for (what, count) in verdict.allowed_failures() {
+                *result.allowed.entry(what).or_default() += count;
+            }
+            // Repeating such a run until it passes would certify a faulty build.
+            let excused = verdict.excused_failures().into_iter();
+            let recurrences = excused.filter(|(failure, why)| {
+                failure.is_named(&result.failure) && why.excuse != ExcuseKind::Overload
+            });
+            let recurrences = recurrences.map(|(failure, _)| failure);
+            let unresolved = verdict
+                .unresolved_failures()
+                .into_iter()
+                .chain(recurrences)
+                .next();
             let reason = match outcome {
+                RunOutcome::Unknown if unresolved.is_some() => unresolved
+                    .iter()
+                    .map(|failure| {
+                        format!(
+                            "Run {} has a failure that is neither proven nor ruled out: {}",
+                            result.runs, failure.description
+                        )
+                    })
+                    .collect(),
                 RunOutcome::Unknown if coverage.count(verdict, usize::MAX) == RunOutcome::Valid => format!(
                     "Only {} took effect on the intended nodes, but every failing run had at least {}.",
                     plural(faults as u64, "fault"),
@@ -217,14 +242,15 @@ impl Regression {
             };
             let status = match outcome {
                 RunOutcome::Valid => "passed".to_owned(),
-                RunOutcome::Unknown => format!("does not count. {reason}"),
+                RunOutcome::Unknown if unresolved.is_none() => format!("does not count. {reason}"),
                 other => other.word().to_owned(),
             };
             events.note(format_args!("  run {}, seed {seed}: {status}", result.runs));
             match outcome {
                 RunOutcome::Valid => result.passed += 1,
-                RunOutcome::Unknown if result.runs - result.passed < MAX_UNKNOWN_RUNS + 2 * result.passed => {
-                }
+                RunOutcome::Unknown
+                    if unresolved.is_none()
+                        && result.runs - result.passed < MAX_UNKNOWN_RUNS + 2 * result.passed => {}
                 _ => {
                     (result.outcome, result.reason) = (outcome, Some(reason));
                     result.kept = Some(scratch.keep(store)?);

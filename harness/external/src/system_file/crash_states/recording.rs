@@ -53,6 +53,10 @@ impl Site {
         mut cluster: ExternalCluster,
         finished: &mut FinishedTest,
     ) -> Option<Recording> {
+        self.outside_reads.collect();
+        if finished.failures.is_empty() {
+            self.harmless_lines.extend(cluster.survived_address_warnings());
+        }
         let (outside, began, start_ns) = (cluster.outside_state(), cluster.began, cluster.start_ns());
         self.net = Some(cluster.into_net());
         let mut outside = outside?;
@@ -68,8 +72,9 @@ impl Site {
         if self.images.is_none() {
             let gaps = faults::never_injected(&self.system_file, &finished.faults);
             finished.coverage.add_gaps(gaps);
-            self.doubt.clone_from(&outside.doubt);
         }
+        self.omitted.append(&mut outside.omitted);
+        self.outside_reads.watch(std::mem::take(&mut outside.suspects));
         Some(
             self.collect(outside, began, start_ns)
                 .unwrap_or_else(|error| unreadable(&error)),
@@ -130,7 +135,6 @@ impl Site {
             has_credentials: !Secrets::of(&self.system_file, None).is_empty(),
             skipped: problems.chain(skipped).collect(),
             trusted,
-            doubt: self.doubt.clone().or(outside.doubt),
             cluster: self.describe()?,
             images: Box::new(images),
         })
@@ -148,7 +152,6 @@ fn unreadable(error: &io::Error) -> Recording {
             "all images, because the recording cannot be read: {error}"
         )],
         trusted: Range::default(),
-        doubt: None,
         cluster: serde_json::Value::Null,
         images: Box::new(Images::default()),
     }

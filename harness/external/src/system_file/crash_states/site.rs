@@ -1,6 +1,6 @@
 //! The directory and the addresses that a recording and its restarts share, since systems store both in their data.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -15,10 +15,13 @@ use perjury_verdict::data::IntegrityCheck;
 use serde::{Deserialize, Serialize};
 
 use super::images::{self, Images};
+use crate::system_file::environment::FRESH_DIRECTORY_HINT;
 use crate::system_file::environment::directories::{self, LINK_NAME, Modes, ROOT_PREFIX};
-use crate::system_file::environment::outside_state::{list_files, words_of};
+use crate::system_file::environment::outside_reads::OutsideReads;
+use crate::system_file::environment::outside_state::{list_files, list_relative, words_of};
 use crate::system_file::feasible;
 use crate::system_file::layout::{Layout, PortNumbers};
+use crate::system_file::protocol::secrets::Secrets;
 use crate::system_file::schema::SystemFile;
 
 const MAX_PID_FILE_BYTES: u64 = 4096;
@@ -35,6 +38,8 @@ struct Description {
     password: Option<String>,
     from_setup: BTreeMap<String, String>,
     integrity_baseline: Vec<IntegrityCheck>,
+    #[serde(default)]
+    harmless_lines: BTreeSet<String>,
 }
 
 /// Dropping it removes the root and releases the ports.
@@ -48,8 +53,11 @@ pub(crate) struct Site {
     network: String,
     pub(super) images: Option<Images>,
     pub(super) shared_memory: Vec<PathBuf>,
-    /// A weak sign of outside state in the first recording. It also applies to the recorded recoveries.
-    pub(super) doubt: Option<String>,
+    /// The files that changed under the root, and that images omit although they may hold data.
+    pub(super) omitted: Vec<PathBuf>,
+    pub(super) outside_reads: OutsideReads,
+    /// The lines about an address in use that the nodes have survived.
+    pub harmless_lines: BTreeSet<String>,
     /// Removes the root.
     pub guard: Arc<Guard>,
 }
@@ -71,7 +79,9 @@ impl Site {
             network: net.name().to_owned(),
             net: Some(net),
             images: None,
-            doubt: None,
+            omitted: Vec::new(),
+            outside_reads: OutsideReads::default(),
+            harmless_lines: BTreeSet::new(),
             shared_memory: Vec::new(),
             guard: Arc::new(guard),
         }
@@ -88,6 +98,7 @@ impl Site {
         (layout.password, layout.from_setup) = (stored.password, stored.from_setup);
         Ok(Site {
             integrity_baseline: stored.integrity_baseline,
+            harmless_lines: stored.harmless_lines,
             ..Site::new(system_file, layout, net, guard)
         })
     }
@@ -100,11 +111,27 @@ impl Site {
             password: self.layout.password.clone(),
             from_setup: self.layout.from_setup.clone(),
             integrity_baseline: self.integrity_baseline.clone(),
+            harmless_lines: self.harmless_lines.clone(),
         })
     }
 
     pub fn matches(&self, description: &serde_json::Value) -> bool {
         description["root"].as_str().map(Path::new) == Some(self.layout.root())
+    }
+
+    /// Describes the files outside the images that restarts may depend on, if there are any.
+    pub fn find_outside_state(&mut self) -> Option<String> {
+        let files = Vec::from_iter(
+            self.outside_reads
+                .confirm()
+                .into_iter()
+                .chain(self.omitted.clone()),
+        );
+        let files = list_relative(&self.layout, &files)?;
+        let files = Secrets::of(&self.system_file, self.layout.password.as_deref()).redact(&files);
+        Some(format!(
+            "the nodes may keep data outside their disks, where these changed: {files} ({FRESH_DIRECTORY_HINT})"
+        ))
     }
 
     /// The network, for the next cluster.

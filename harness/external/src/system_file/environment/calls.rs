@@ -14,6 +14,7 @@ use perjury_workloads::kafka::{COMPACTED, LOG_TXN, WATCH, WATCH_MS};
 use serde_json::Value as Json;
 
 use super::ExternalCluster;
+use super::stray_values::StrayValues;
 use crate::system_file::driver::meaning::{Offsets, Outcome, history_result, is_false, without_objects};
 use crate::system_file::driver::message::{PRECONDITION, Request, Response, is_unsent};
 use crate::system_file::padding;
@@ -35,12 +36,14 @@ pub(super) struct ResponseState {
     placeholder: Option<Json>,
     /// Whether the workload has begun.
     has_begun: bool,
+    pub strays: StrayValues,
 }
 
 impl ResponseState {
     /// Adds the responses that could not be interpreted to a run's results.
     pub fn finish(&mut self, finished: &mut FinishedTest) {
         finished.unreadable = std::mem::take(&mut self.unreadable);
+        finished.coverage.add_gaps(self.strays.gap());
     }
 
     /// The result of a named workload's operation, as the history has it.
@@ -50,6 +53,9 @@ impl ResponseState {
             return Ok(Json::Null);
         }
         let result = history_result(f, &argument, returned)?;
+        if matches!(f, "read" | "members") && &*call.key == PROBE_KEY {
+            self.strays.on_read(PROBE_KEY, &result);
+        }
         if f == "read" && &*call.key == PROBE_KEY {
             let is_empty_counter = result == 0 && required_keys(workload).contains(&"increment");
             if !self.has_begun && !result.is_null() && result.as_i64() <= Some(0) && !is_empty_counter {
@@ -169,6 +175,7 @@ impl ExternalCluster {
             }
             (_, value) => request.value = to_json(value),
         }
+        self.responses.strays.on_request(&request);
         request.request_id = self.new_request_id(&request.f);
         request.connection = self.deliveries.connection(&request, self.procedures.is_ending);
         if !has_driver {
@@ -190,7 +197,7 @@ impl ExternalCluster {
             return;
         };
         let attempt = response.id;
-        let rerouted = self.rerouted.remove(&attempt);
+        let recipient = self.recipients.remove(&attempt);
         let call = inbox.take_pending(attempt);
         let variant = self
             .deliveries
@@ -198,6 +205,9 @@ impl ExternalCluster {
             .finish(attempt, response.ok && call.is_some());
         if let Some(call) = call {
             let responder = response.node.as_deref().and_then(|node| node.parse().ok());
+            if let Some(node) = responder.or(recipient).filter(|_| response.ok) {
+                self.resend_after_restart(node);
+            }
             let contact = match response.responded {
                 Some(true) if response.temporary => Contact::Busy,
                 Some(true) => Contact::Responded,
@@ -206,7 +216,7 @@ impl ExternalCluster {
             };
             let answer = self.conclude(&call, response);
             let receipt = Receipt {
-                responder: responder.or(rerouted),
+                responder: responder.or(recipient),
                 contact,
                 is_unreadable: answer.is_err(),
                 variant,

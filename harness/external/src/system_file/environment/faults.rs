@@ -26,8 +26,6 @@ pub(super) struct ActiveFaults {
     pub done: Vec<Input>,
     /// The number of injections so far.
     pub injections: u64,
-    /// When the latest heal ended, or `perjury try` last stopped a node.
-    pub last_active: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -54,13 +52,6 @@ struct ActiveFault {
 impl ActiveFaults {
     /// Takes the injections and heals that ended since the last call.
     pub fn take_finished(&mut self) -> std::vec::Drain<'_, Input> {
-        if self
-            .done
-            .iter()
-            .any(|input| matches!(input, Input::Healed { .. }))
-        {
-            self.last_active = Some(Instant::now());
-        }
         self.done.drain(..)
     }
 
@@ -184,6 +175,7 @@ impl ExternalCluster {
             crash: Crash::Kill,
         });
         active.effect = FaultEffect::new(true, description.to_owned());
+        self.exits.on_injected(id, &active.fault);
         self.faults.active.insert(id, active);
     }
 
@@ -200,6 +192,16 @@ impl ExternalCluster {
         if must_hit_all && !self.layout.processes.iter().all(is_target) {
             let result = Err("skipped, because another fault is active on a node".to_owned());
             return self.faults.done.push(Input::Injected { id, result });
+        }
+        // A kill does not explain a crash that preceded it.
+        if !matches!(
+            fault,
+            ResolvedFault::Kill {
+                crash: Crash::Kill,
+                ..
+            }
+        ) {
+            self.exits.on_injected(id, &fault);
         }
         if self.start_procedure(id, &fault) {
             return;
@@ -220,7 +222,12 @@ impl ExternalCluster {
                 let mut killed = 0;
                 for index in targets {
                     killed += usize::from(self.kill_program(index));
+                    let crash = self.record_unseen_exit(index);
+                    self.faults
+                        .done
+                        .extend(crash.map(|(node, reason)| Input::NodeRestarted { node, reason }));
                 }
+                self.exits.on_injected(id, &fault);
                 Ok(FaultEffect::new(
                     killed > 0,
                     format!("killed {}", list_nodes(nodes)),

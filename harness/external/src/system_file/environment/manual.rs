@@ -213,7 +213,7 @@ impl ExternalCluster {
 
     /// Kills a node.
     pub fn kill(&mut self, node: Node) {
-        self.faults.last_active = Some(Instant::now());
+        self.exits.stopped_by_hand = Some(Instant::now());
         for index in self.programs.indexes_of_node(node) {
             self.programs.kill(index);
         }
@@ -278,7 +278,7 @@ impl ExternalCluster {
     /// # Errors
     /// If its processes cannot be found.
     pub fn set_paused(&mut self, node: Node, paused: bool) -> io::Result<()> {
-        self.faults.last_active = Some(Instant::now());
+        self.exits.stopped_by_hand = Some(Instant::now());
         for index in self.programs.indexes_of_node(node) {
             if paused {
                 self.programs.pause(index)?;

@@ -17,6 +17,7 @@ mod manual;
 mod node_data;
 mod old_data;
 mod outside_files;
+pub(super) mod outside_reads;
 pub(super) mod outside_state;
 mod polling;
 mod procedures;
@@ -31,6 +32,7 @@ mod run;
 mod setup;
 mod shared_disk;
 mod start;
+mod stray_values;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -128,7 +130,7 @@ impl ExternalConfig {
             upgrades: false,
             relay: false,
             store_relays: false,
-            resends: Resends::new(0, false),
+            resends: Resends::new(0, false, false),
             restart_crashed: false,
             recovery_limit: super::schema::DEFAULT_START_TIMEOUT,
             tried_failpoints: HitsByKind::new(),
@@ -186,11 +188,12 @@ pub struct ExternalCluster {
     event_sender: Sender<LoopEvent>,
     faults: ActiveFaults,
     procedures: procedures::Procedures,
-    /// The pending attempts that went to another node than the runner chose, because of its role.
-    rerouted: HashMap<u64, Node>,
+    /// The node of each pending attempt. With roles, it may be another than the runner chose.
+    recipients: HashMap<u64, Node>,
     held: responses::HeldResponses,
     output: inspection::OutputState,
     restart_crashed: bool,
+    exits: exits::Exits,
     data_checks: procedures::RunningChecks,
     leaders: Leaders,
     readiness: Readiness,
@@ -415,7 +418,7 @@ impl ExternalCluster {
             store_relays,
             resends,
             procedures: Default::default(),
-            rerouted: HashMap::new(),
+            recipients: HashMap::new(),
             driver_logs: logs,
             secrets,
             programs,
@@ -427,6 +430,7 @@ impl ExternalCluster {
             held: Default::default(),
             output,
             restart_crashed,
+            exits: Default::default(),
             data_checks: procedures::RunningChecks::new(recovery_limit),
             leaders: Leaders::default(),
             readiness: Default::default(),

@@ -3,12 +3,13 @@
 //! When a node has served its first probe, the probe's client reads the workload's first keys there, and the runner waits.
 //! That is repeated after the writes of the trial of fresh keys, because a Raft leader may apply old entries only with a new one.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use perjury_checker::{Function, Value};
+use perjury_checker::{Function, History, Operation, Outcome, Value};
 use perjury_engine::event_loop::Inbox;
 use perjury_runner::{HarnessError, HarnessErrorKind, Input, TRIAL_VALUES};
+use perjury_verdict::{Doubt, DoubtKind};
 use perjury_workloads::Call;
 use serde_json::Value as Json;
 
@@ -163,8 +164,14 @@ impl ExternalCluster {
                 || self.old_data.has_written && is_from_trial(&response.value)
                 || !has_data(&response.value)
             {
-                check.calls.pop_front();
-                check.found = None;
+                let key = check
+                    .calls
+                    .pop_front()
+                    .filter(|call| call.f == Function::Read)
+                    .map(|call| call.key);
+                if let Some((key, found)) = key.zip(check.found.take()) {
+                    self.responses.strays.on_read(&key, &found);
+                }
                 self.send_check_request(check);
             } else if check.found.is_none() {
                 check.found = Some(response.value.clone());
@@ -198,6 +205,42 @@ impl ExternalCluster {
         });
         check.deadline = Instant::now() + Duration::from_millis(timeout_ms) + GRACE;
         self.old_data.running.insert(id, check);
+    }
+
+    /// A queue cannot be read before the test, since a dequeue may wait and then take one of the test's messages. So this looks
+    /// at the first message that each queue delivered.
+    pub(super) fn find_old_messages(&self, history: &History) -> Option<Doubt> {
+        let named = |name| {
+            history
+                .operations
+                .iter()
+                .filter(move |one: &&Operation| one.f.name() == name)
+        };
+        let mut enqueued = HashMap::new();
+        for enqueue in named("enqueue") {
+            enqueued.entry(&enqueue.argument).or_insert(enqueue.invoked.index);
+        }
+        let is_new = |dequeue: &Operation| {
+            enqueued
+                .get(&dequeue.completion.value)
+                .is_some_and(|at| *at < dequeue.returned())
+        };
+        let delivered = named("dequeue")
+            .filter(|one| one.completion.outcome == Outcome::Ok && one.completion.value != Value::Nil);
+        let mut keys = BTreeSet::new();
+        let old = delivered
+            .clone()
+            .filter(|one| keys.insert(&one.key))
+            .find(|one| !is_new(one))?;
+        let value = serde_json::json!(old.completion.value);
+        if required_keys(&self.workload).is_empty() || !has_data(&value) || !delivered.clone().any(is_new) {
+            return None;
+        }
+        let message = format!(
+            "the queue began with the message {}, probably from an earlier run ({FRESH_DIRECTORY_HINT})",
+            abbreviate(&value.to_string(), 60)
+        );
+        Some(Doubt::new(DoubtKind::OldMessages, message))
     }
 
     fn old_data_error(&self, check: &NodeCheck, value: &Json) -> HarnessError {

@@ -12,7 +12,7 @@ use perjury_inject::host::{beside, processes};
 use regex::Regex;
 
 use super::ExternalCluster;
-use super::outside_files::{FRESH_DIRECTORY_HINT, list_some};
+use super::outside_files::list_some;
 use crate::system_file::layout::Layout;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
@@ -44,8 +44,10 @@ pub(super) struct Watch {
 pub(crate) struct OutsideState {
     /// The reasons why none of them can be trusted.
     pub problems: Vec<String>,
-    /// A change that may be harmless, or may not be that of a node.
-    pub doubt: Option<String>,
+    /// The changed files under the root that may be harmless. Images omit them, so no restart shows whether it needs them.
+    pub omitted: Vec<PathBuf>,
+    /// The changes elsewhere that may be harmless, or may not be those of a node.
+    pub suspects: Vec<PathBuf>,
     /// The files under the root that have changed, such as logs. Images omit them.
     pub disposable: Vec<PathBuf>,
     /// The files in `/dev/shm` that the nodes have created.
@@ -63,6 +65,14 @@ pub(crate) fn is_harness_file(layout: &Layout, path: &Path) -> bool {
         .filter_map(|owner| name.strip_prefix(owner))
         .map(|rest| rest.trim_end_matches(|letter: char| letter.is_ascii_digit()))
         .any(|suffix| OWN_SUFFIXES.contains(&suffix) || beside::SUFFIXES.contains(&suffix))
+}
+
+/// The first few of these files. Without the root, the text is the same in each run of a hunt.
+pub(crate) fn list_relative(layout: &Layout, files: &[PathBuf]) -> Option<String> {
+    let files = files
+        .iter()
+        .map(|path| path.strip_prefix(layout.root()).unwrap_or(path));
+    list_some(&files.map(Path::to_owned).collect())
 }
 
 /// The entries of a directory, as far as they can be read.
@@ -114,8 +124,10 @@ fn head_of(path: &Path) -> Option<Vec<u8>> {
     (read.is_ok() || !path.exists()).then_some(head)
 }
 
+/// It reads only a file whose name fits, because another test would take a read for that of its nodes.
 fn is_harmless(path: &Path) -> bool {
-    is_tool_file(path) || head_of(path).is_some_and(|head| is_disposable(path, &head))
+    is_tool_file(path)
+        || is_disposable(path, &[]) && head_of(path).is_some_and(|head| is_disposable(path, &head))
 }
 
 fn is_text(bytes: &[u8]) -> bool {
@@ -224,18 +236,10 @@ impl ExternalCluster {
             true => "; `shared_disk = true` records {{ shared }} instead of {{ data }}",
             false => "",
         };
-        // Without the root, the message is the same in each run of a hunt.
-        let list = |files: &[PathBuf]| {
-            let files = files
-                .iter()
-                .map(|path| path.strip_prefix(self.layout.root()).unwrap_or(path));
-            list_some(&files.map(Path::to_owned).collect())
-        };
-        let files =
-            list(&files).map(|files| format!("files outside the recorded disks changed: {files}{hint}"));
-        let doubt = list(&[unclear, nearby].concat()).map(|files| {
-            format!("the nodes may keep data outside their disks, where these changed: {files} ({FRESH_DIRECTORY_HINT})")
-        });
+        let files = list_relative(&self.layout, &files)
+            .map(|files| format!("files outside the recorded disks changed: {files}{hint}"));
+        let (omitted, unclear): (Vec<_>, Vec<_>) =
+            unclear.into_iter().partition(|path| changed.contains(path));
         let daemon = self.queries.daemon().map(|program| {
             format!("the command `{program}` left a process running, which a restart would lack")
         });
@@ -246,7 +250,8 @@ impl ExternalCluster {
         let problems = files.into_iter().chain(daemon);
         Some(OutsideState {
             problems: problems.map(|problem| self.secrets.redact(&problem)).collect(),
-            doubt: doubt.map(|doubt| self.secrets.redact(&doubt)),
+            omitted,
+            suspects: [unclear, nearby].concat(),
             disposable: changed
                 .into_iter()
                 .filter(|path| !path.is_dir() || !before.contains_key(path))

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::mpsc::Sender;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use minijinja::Value;
@@ -49,6 +49,8 @@ pub(super) struct Program {
     pub is_damaged: bool,
     /// How it exited by itself, if it has not been started since.
     pub exit: Option<String>,
+    /// The report of its exit, with the number of its start, until that is recorded. The event may arrive after a kill.
+    unseen_exit: Arc<OnceLock<(u64, Report)>>,
     /// Its supervisor's full-disk reports: their number, and the total of failed writes.
     pub refusals: (u64, u64),
     /// What its last power failure discarded.
@@ -58,6 +60,8 @@ pub(super) struct Program {
     paused: bool,
     pub started: Instant,
     pub starts: u64,
+    /// Whether it was started again since resends last asked.
+    pub has_restarted: bool,
     /// How often in a row it crashed right after a start.
     pub failed_starts: u32,
     /// Whether it has exited for lack of its store, and will be started again.
@@ -114,6 +118,7 @@ impl Programs {
                 may_exit: 0,
                 is_damaged: false,
                 exit: None,
+                unseen_exit: Arc::default(),
                 refusals: (0, 0),
                 log: Log::new(logs, &process.name, secrets),
                 supervisor: None,
@@ -123,6 +128,7 @@ impl Programs {
                 paused: false,
                 started: Instant::now(),
                 starts: 0,
+                has_restarted: false,
                 failed_starts: 0,
                 awaits_restart: false,
                 ready_after: Duration::ZERO,
@@ -299,7 +305,12 @@ impl Programs {
         let failpoints = self.failpoints.clone();
         failpoints.note_start(index);
         let (disk_log, owner) = (self.disk_log.clone(), name.clone());
-        let on_report = Box::new(move |report| {
+        program.unseen_exit = Arc::default();
+        let unseen_exit = Arc::clone(&program.unseen_exit);
+        let on_report = Box::new(move |report: Report| {
+            if matches!(report, Report::Ended { .. }) {
+                unseen_exit.get_or_init(|| (start, report.clone()));
+            }
             let report = disk_log.on_report(&owner, report, &sender);
             if let Some(report) = report.and_then(|report| failpoints.on_report(index, report)) {
                 // Sending fails only if the run is over.
@@ -325,11 +336,16 @@ impl Programs {
         program.paused = false;
         program.started = Instant::now();
         program.starts += 1;
+        program.has_restarted = program.starts > 1;
         Ok(())
     }
 
     /// Kills a program and its child processes; returns whether it was running.
     pub fn kill(&mut self, index: usize) -> bool {
+        if !self.all[index].is_running() {
+            // It belongs to an earlier kill, which may have caused it.
+            self.all[index].take_unseen_exit();
+        }
         self.all[index].save_buffers();
         self.kills.begin(index);
         self.all[index].awaits_restart = false;
@@ -549,6 +565,12 @@ impl Program {
     /// Whether it is running or paused.
     pub fn is_running(&self) -> bool {
         self.supervisor.is_some()
+    }
+
+    /// The report of an exit that has not been recorded, unless that was the end of a shared disk.
+    pub fn take_unseen_exit(&mut self) -> Option<Report> {
+        let (start, report) = std::mem::take(&mut self.unseen_exit).get()?.clone();
+        (start == self.starts).then_some(report)
     }
 
     /// The command line, for display.

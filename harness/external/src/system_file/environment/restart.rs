@@ -1,22 +1,27 @@
 //! A cluster that starts on the image of a crash, as if all of its nodes had just been killed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use perjury_engine::{ImageSource, Restart, StartError};
 use perjury_inject::host::processes;
 use perjury_inject::host::supervisor::Report;
 use perjury_inject::net::{LoopbackNet, Net};
-use perjury_nemesis::ResolvedFault;
+use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{CRASH_FAULT_ID, FinishedTest, HarnessError, HarnessErrorKind, Input};
 use perjury_verdict::data::IntegrityCheck;
+use perjury_verdict::{Circumstance, Incident};
 
 use super::ExternalCluster;
 use super::polling::{SHORTEST_PAUSE, growing_pause};
 use super::programs::mentions_taken_address;
+use crate::system_file::protocol::without_colours;
 
 /// How long the first fault waits for the integrity check, since maintenance may repair the damage.
 const INTEGRITY_WAIT: Duration = Duration::from_secs(3);
+
+/// How far before the end of its log a program may have said why it exits.
+const COMPLAINT_BYTES: u64 = 1 << 10;
 
 /// How long a program that starts alone is watched at most, and how often.
 const ALONE_LIMIT: Duration = Duration::from_secs(5);
@@ -39,6 +44,16 @@ pub(super) struct Resumption {
     is_replay: bool,
     /// Why a program could not start, if that has nothing to do with its data.
     start_problem: Option<String>,
+    /// The lines about an address in use that earlier starts have survived.
+    harmless_lines: BTreeSet<String>,
+}
+
+/// A line of a log without its numbers, if it says that an address is in use.
+pub(super) fn address_complaint(line: &str) -> Option<String> {
+    let words = line
+        .split_whitespace()
+        .filter(|word| !word.contains(char::is_numeric));
+    mentions_taken_address(line).then(|| words.collect())
 }
 
 impl ExternalCluster {
@@ -57,7 +72,13 @@ impl ExternalCluster {
 
     /// Makes a prepared cluster start its programs when the runner heals the crash. `baseline` has the recording's integrity
     /// checks from before any fault.
-    pub(crate) fn resume(&mut self, start_ns: u64, restart: &Restart<'_>, baseline: Vec<IntegrityCheck>) {
+    pub(crate) fn resume(
+        &mut self,
+        start_ns: u64,
+        restart: &Restart<'_>,
+        baseline: Vec<IntegrityCheck>,
+        harmless_lines: BTreeSet<String>,
+    ) {
         self.resumption = Some(Resumption {
             start_ns,
             healed_at: Instant::now(),
@@ -65,6 +86,7 @@ impl ExternalCluster {
             deadline: None,
             is_replay: matches!(restart.image, ImageSource::Saved { .. }),
             start_problem: None,
+            harmless_lines,
         });
         self.data_checks.before_faults = baseline;
         for index in 0..self.layout.processes.len() {
@@ -114,9 +136,20 @@ impl ExternalCluster {
     }
 
     /// Notes an exit that a reboot would have prevented, such as one for a port in TIME_WAIT.
-    pub(super) fn note_start_problem(&mut self, report: &Report, reason: &str) {
-        if let Some(resumption) = &mut self.resumption
-            && (matches!(report, Report::NotStarted(_)) || mentions_taken_address(reason))
+    pub(super) fn note_start_problem(&mut self, index: usize, report: &Report, reason: &str) {
+        let Some(resumption) = &mut self.resumption else {
+            return;
+        };
+        let program = self.programs.get(index);
+        let (_, output) = program.log.tail(COMPLAINT_BYTES, program.evidence.last_start());
+        let output = without_colours(&String::from_utf8_lossy(&output)).into_owned();
+        // The first line may have been cut.
+        let lines = output
+            .lines()
+            .skip(usize::from(output.len() as u64 >= COMPLAINT_BYTES));
+        let mut complaints = lines.filter_map(address_complaint);
+        if matches!(report, Report::NotStarted(_))
+            || complaints.any(|line| !resumption.harmless_lines.contains(&line))
         {
             resumption.start_problem.get_or_insert_with(|| reason.to_owned());
         }
@@ -148,8 +181,19 @@ impl ExternalCluster {
         }
     }
 
-    /// Starts only these programs of a prepared cluster, and returns whether one exits before all have become idle.
-    pub(crate) fn exits_early(&mut self, indexes: &[usize]) -> Result<bool, StartError> {
+    /// Starts only these programs of a prepared cluster, and returns how they fail before all have become idle.
+    pub(crate) fn start_alone(&mut self, indexes: &[usize]) -> Result<Vec<Incident>, StartError> {
+        let crash = self.run_until_idle(indexes)?;
+        let (output, late_crashes) = self.stop_and_inspect();
+        let exits = output.exits.iter().zip(crash.into_iter().chain(late_crashes));
+        let exits =
+            exits.map(|(exit, (_, reason))| Incident::of_exit(Circumstance::StartedAlone, exit, 0, reason));
+        Ok(exits
+            .chain(Incident::of_findings(Circumstance::StartedAlone, &output.check()))
+            .collect())
+    }
+
+    fn run_until_idle(&mut self, indexes: &[usize]) -> Result<Option<(Node, String)>, StartError> {
         for &index in indexes {
             self.programs
                 .start(index, &mut *self.net, &self.event_sender)
@@ -159,7 +203,9 @@ impl ExternalCluster {
         while idle < IDLE_OTHERWISE && began.elapsed() < ALONE_LIMIT {
             let event = self.events.recv_timeout(SAMPLE_INTERVAL).ok();
             match event.and_then(|event| self.on_event(event)) {
-                Some(Input::NodeDied { .. } | Input::NodeRestarted { .. }) => return Ok(true),
+                Some(Input::NodeDied { node, reason } | Input::NodeRestarted { node, reason }) => {
+                    return Ok(Some((node, reason)));
+                }
                 Some(Input::HarnessError(error)) => return Err(StartError::new(error.message)),
                 _ => {}
             }
@@ -174,7 +220,7 @@ impl ExternalCluster {
                 break;
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// Whether a program is starting, computing or waiting for its disk. Unlike a time, that holds on an overloaded machine too.

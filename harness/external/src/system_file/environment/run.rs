@@ -7,7 +7,8 @@ use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
 use perjury_inject::host::supervisor::Report;
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{
-    Attempt, ClusterView, DRIVER_TIMEOUT, FinishedTest, HarnessError, HarnessErrorKind, Input, Notice, Phase,
+    Attempt, ClusterView, DRIVER_TIMEOUT, Failure, FinishedTest, HarnessError, HarnessErrorKind, Input,
+    Notice, PROBE_KEY, Phase,
 };
 use perjury_verdict::DiskConflictKind;
 
@@ -36,6 +37,7 @@ impl ExternalCluster {
         if self.programs.instrumentation.recording.is_some() {
             self.watch_outside_state();
         }
+        self.began = Instant::now();
         self.began = event_loop::run(&mut self, step, listener);
         self
     }
@@ -44,7 +46,7 @@ impl ExternalCluster {
     pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
         let data = self.finish_data_checks(finished);
         self.responses.finish(finished);
-        let is_backend = |node: &Node| self.layout.client_node(&self.system_file, *node) != *node;
+        let is_backend = |node: &Node| !self.serves_clients(*node);
         finished.test.backends = (1..=finished.test.nodes).map(Node).filter(is_backend).collect();
         for what in self.programs.failpoints.unreadable() {
             self.progress.note(format_args!(
@@ -53,7 +55,17 @@ impl ExternalCluster {
         }
         let version = self.query_late_version(finished);
         let earlier = self.disk_conflicts();
-        let (failpoints, output) = (self.programs.failpoints.hits(), self.inspect());
+        let failpoints = self.programs.failpoints.hits();
+        let (output, late_crashes) = self.stop_and_inspect();
+        let at = finished.phases.last().map_or(0, |(_, at)| *at);
+        let crashes = late_crashes
+            .into_iter()
+            .map(|(node, reason)| Failure::NodeDied { node, at, reason });
+        finished.failures.extend(crashes);
+        finished.incidents.append(&mut self.exits.allowed);
+        finished.resends = self.resends.counts;
+        let old_messages = self.find_old_messages(&finished.history);
+        finished.doubts.extend(old_messages);
         finished.disk_conflicts = self.disk_conflicts();
         // The commands that are killed at the end have no effect on the result.
         finished
@@ -151,9 +163,7 @@ impl Cluster for ExternalCluster {
             return inbox.answer(id, calls::success(Value::Nil));
         };
         let node = self.layout.client_node(&self.system_file, attempt.node);
-        if node != attempt.node {
-            self.rerouted.insert(id, node);
-        }
+        self.recipients.insert(id, node);
         let request = Request {
             id,
             client: attempt.client,
@@ -162,6 +172,8 @@ impl Cluster for ExternalCluster {
         };
         let request = self.request_for(&call, attempt.timeout_ms, request);
         self.old_data.note_request(&request);
+        self.exits.is_in_trial |=
+            self.resends.phase == Phase::Start && request.f == "write" && request.key != PROBE_KEY;
         self.send_operation(request);
         inbox.await_answer(id, call, Duration::from_millis(attempt.timeout_ms) + GRACE);
     }
@@ -188,7 +200,8 @@ impl Cluster for ExternalCluster {
             self.on_response(response, inbox);
         }
         for input in self.faults.take_finished().collect::<Vec<_>>() {
-            if matches!(input, Input::Healed { .. }) {
+            if let Input::Healed { id, .. } = input {
+                self.exits.on_healed(id);
                 // A heal takes a moment to reach a node, unless it has started that node.
                 let delay = if self.resumption.is_some() {
                     Duration::ZERO
@@ -248,7 +261,7 @@ impl Cluster for ExternalCluster {
     fn begin_phase(&mut self, phase: Phase, inbox: &mut Inbox) {
         self.old_data.is_starting = phase == Phase::Start && self.resumption.is_none();
         self.procedures.is_ending = phase > Phase::Main;
-        self.resends.is_active = phase == Phase::Main;
+        (self.resends.phase, self.exits.is_in_trial) = (phase, false);
         self.start_data_checks(phase, inbox.instant_at(0) - Duration::from_nanos(self.start_ns()));
         if phase == Phase::Recover {
             let (mut querier, _, readiness) = self.pollers();

@@ -12,6 +12,7 @@ use super::{ExternalCluster, LoopEvent};
 use crate::system_file::driver::message::Response;
 use crate::system_file::schema::{DEFAULT_START_TIMEOUT, LocatedTemplate, unprotect};
 use perjury_engine::StartError;
+use perjury_runner::Input;
 
 /// The pause before a retry.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -360,9 +361,15 @@ impl ExternalCluster {
                     if self.programs.is_current(index, start) && self.programs.get(index).is_damaged {
                         self.programs.kill(index);
                     } else if self.programs.is_current(index, start)
-                        && self.may_have_lost_store(index, &report)
+                        && report.is_end()
+                        && self.may_have_lost_store(index)
                     {
-                        self.on_exit(index, &report);
+                        if let Some(
+                            Input::NodeDied { node, reason } | Input::NodeRestarted { node, reason },
+                        ) = self.on_exit(index, &report)
+                        {
+                            return Err(StartError::new(format!("{node} failed: {reason}")));
+                        }
                     } else if self.programs.is_current(index, start) {
                         let name = &self.programs.get(index).process.name;
                         let how = self.programs.describe_exit(index, &report);

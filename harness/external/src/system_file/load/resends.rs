@@ -1,12 +1,14 @@
 //! Decides when an idempotent operation is sent again, and combines its responses into one.
 //!
 //! The first success is the result. The operation has definitely failed only if every attempt has. All attempts share the request
-//! timeout, so the runner sees a single request.
+//! timeout, so the runner sees a single request. That is too short for a restart, so a few operations that have ended are also
+//! sent again after one. Their responses change no result.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use perjury_nemesis::{Node, stream};
+use perjury_verdict::{Phase, ResendCounts};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
@@ -31,17 +33,44 @@ const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const IMPATIENT_SHARE: f64 = 0.15;
 const IMPATIENT_WAITS_MS: [u64; 4] = [0, 1, 5, 25];
 
+/// How many operations are remembered, and how many of them are sent again after a restart. Of the acknowledged ones those
+/// are the oldest, since a resend would hide the loss of a recent one.
+const REMEMBERED: usize = 64;
+const LATE_INDETERMINATE: usize = 8;
+const LATE_ACKNOWLEDGED: usize = 3;
+
 /// The idempotent operations in progress.
 #[derive(Debug)]
 pub struct Resends {
-    /// Whether new operations may be resent. Probes have to stay at their node.
-    pub is_active: bool,
+    /// Only operations of the main phase are resent. Probes have to stay at their node.
+    pub phase: Phase,
+    /// Set once an operation has succeeded.
+    pub counts: Option<ResendCounts>,
     /// Whether the guarantee holds per session, so that all attempts need their client's connection.
     keeps_sessions: bool,
     rng: ChaCha8Rng,
     open: BTreeMap<u64, Operation>,
     in_flight: BTreeMap<u64, Attempt>,
     resent: u64,
+    /// Whether an acknowledged operation may legally be lost, and would then take effect again.
+    may_lose_writes: bool,
+    /// The latest operations that were acknowledged, and those that were indeterminate.
+    acknowledged: VecDeque<Request>,
+    indeterminate: VecDeque<Request>,
+    /// The restarts that no resend has followed yet.
+    restarts: Vec<Restart>,
+    /// The resends after a restart that await their response.
+    late: BTreeMap<u64, Attempt>,
+}
+
+#[derive(Debug)]
+struct Restart {
+    /// The node, if it serves clients.
+    node: Option<String>,
+    /// The operations from before it.
+    requests: Vec<Request>,
+    /// How many of them, at the end, were indeterminate.
+    indeterminate: usize,
 }
 
 #[derive(Debug)]
@@ -54,6 +83,10 @@ struct Operation {
     indeterminate: Option<Response>,
     /// The latest definite failure of an attempt that reached its node.
     rejection: Option<Response>,
+    /// Whether it is sent again even if it succeeds, as if the response were lost.
+    is_repeated: bool,
+    /// The success that it then returns.
+    success: Option<Response>,
 }
 
 #[derive(Debug)]
@@ -66,26 +99,34 @@ struct Attempt {
 
 impl Resends {
     /// No operations yet.
-    pub fn new(seed: u64, keeps_sessions: bool) -> Self {
+    pub fn new(seed: u64, keeps_sessions: bool, may_lose_writes: bool) -> Self {
         Resends {
-            is_active: false,
+            phase: Phase::Start,
+            counts: None,
             keeps_sessions,
             rng: stream(seed, "resends"),
             open: BTreeMap::new(),
             in_flight: BTreeMap::new(),
             resent: 0,
+            may_lose_writes,
+            acknowledged: VecDeque::new(),
+            indeterminate: VecDeque::new(),
+            restarts: Vec::new(),
+            late: BTreeMap::new(),
         }
     }
 
     /// Returns the first attempt of an operation.
     pub(crate) fn begin(&mut self, request: Request, now: Instant) -> Request {
-        if !self.is_active || request.request_id.is_none() {
+        if self.phase != Phase::Main || request.request_id.is_none() {
             return request;
         }
         self.open.retain(|_, operation| now < operation.deadline + EXPIRY);
         self.in_flight
             .retain(|_, attempt| now < attempt.deadline + EXPIRY);
-        let wait_ms = match self.rng.random_bool(IMPATIENT_SHARE) {
+        self.late.retain(|_, attempt| now < attempt.deadline + EXPIRY);
+        let is_impatient = self.rng.random_bool(IMPATIENT_SHARE);
+        let wait_ms = match is_impatient {
             true => *IMPATIENT_WAITS_MS.choose(&mut self.rng).expect("a wait"),
             false => request.timeout_ms / 2,
         };
@@ -97,6 +138,10 @@ impl Resends {
                 .then(|| now + Duration::from_millis(wait_ms.min(request.timeout_ms / 2))),
             indeterminate: None,
             rejection: None,
+            // In a session, attempts cannot overlap.
+            is_repeated: self.keeps_sessions && is_impatient
+                || self.counts.is_none_or(|counts| counts.answered == 0),
+            success: None,
         };
         self.open.insert(request.id, operation);
         self.track(request.id, request)
@@ -104,10 +149,7 @@ impl Resends {
 
     fn track(&mut self, operation: u64, mut request: Request) -> Request {
         if !self.keeps_sessions {
-            let busy = BTreeSet::from_iter(self.in_flight.values().map(|attempt| attempt.client));
-            request.client = (FIRST_CLIENT..usize::MAX)
-                .find(|client| !busy.contains(client))
-                .expect("a free client");
+            request.client = self.free_client();
         }
         self.in_flight.insert(
             request.id,
@@ -119,6 +161,78 @@ impl Resends {
             },
         );
         request
+    }
+
+    fn free_client(&self) -> usize {
+        let attempts = self.in_flight.values().chain(self.late.values());
+        let busy = BTreeSet::from_iter(attempts.map(|attempt| attempt.client));
+        (FIRST_CLIENT..usize::MAX)
+            .find(|client| !busy.contains(client))
+            .expect("a free client")
+    }
+
+    /// Notes that a program was started again. `node` is set if it serves clients.
+    pub(crate) fn on_restart(&mut self, node: Option<Node>) {
+        // A new connection would begin another session.
+        if self.keeps_sessions {
+            return;
+        }
+        let count = if self.may_lose_writes {
+            0
+        } else {
+            LATE_ACKNOWLEDGED
+        };
+        let indeterminate = self.indeterminate.iter().take(LATE_INDETERMINATE);
+        let restart = Restart {
+            node: node.map(|node| node.to_string()),
+            indeterminate: indeterminate.len(),
+            requests: self
+                .acknowledged
+                .iter()
+                .take(count)
+                .chain(indeterminate)
+                .cloned()
+                .collect(),
+        };
+        if !restart.requests.is_empty() && self.restarts.iter().all(|other| other.node != restart.node) {
+            self.indeterminate.clear();
+            self.restarts.push(restart);
+        }
+    }
+
+    /// The operations to send again, now that a node has served a request.
+    pub(crate) fn take_late(&mut self, node: &str, now: Instant) -> Vec<Request> {
+        let is_served = |restart: &mut Restart| restart.node.as_ref().is_none_or(|own| own == node);
+        let mut due = Vec::new();
+        for mut restart in Vec::from_iter(self.restarts.extract_if(.., is_served)) {
+            match self.phase {
+                Phase::Main => self.counts.get_or_insert_default().has_restart = true,
+                // An operation must not take effect during the final reads.
+                Phase::Heal | Phase::Recover => restart
+                    .requests
+                    .truncate(restart.requests.len() - restart.indeterminate),
+                _ => continue,
+            }
+            for request in restart.requests {
+                self.resent += 1;
+                let (id, client, node) = (FIRST_ID + self.resent, self.free_client(), node.to_owned());
+                let attempt = Attempt {
+                    operation: request.id,
+                    client,
+                    deadline: now + Duration::from_millis(request.timeout_ms),
+                    node: node.clone(),
+                };
+                self.late.insert(id, attempt);
+                due.push(Request {
+                    id,
+                    client,
+                    node,
+                    connection: None,
+                    ..request
+                });
+            }
+        }
+        due
     }
 
     /// When the next attempt is due.
@@ -149,7 +263,10 @@ impl Resends {
             due.push((
                 *id,
                 request,
-                error.unwrap_or_else(|| "no response yet".to_owned()),
+                match operation.success {
+                    Some(_) => "as if its response were lost".to_owned(),
+                    None => error.unwrap_or_else(|| "no response yet".to_owned()),
+                },
             ));
         }
         due.into_iter()
@@ -159,6 +276,24 @@ impl Resends {
 
     /// Takes the response to any request. Returns the result of its operation, once that has one.
     pub(crate) fn on_response(&mut self, mut response: Response, now: Instant) -> Option<Response> {
+        // A driver need not say whether its node has responded.
+        let is_answered = response.ok
+            || response
+                .responded
+                .unwrap_or(response.fail.as_deref().is_some_and(|why| !is_unsent(why)));
+        let is_late = self.late.remove(&response.id).is_some();
+        let is_resend = self
+            .in_flight
+            .get(&response.id)
+            .is_some_and(|attempt| attempt.operation != response.id);
+        if is_answered && (is_late || is_resend) {
+            let counts = self.counts.get_or_insert_default();
+            counts.answered += 1;
+            counts.after_restart += u64::from(is_late);
+        }
+        if is_late {
+            return None;
+        }
         let Some(Attempt {
             operation: id, node, ..
         }) = self.in_flight.remove(&response.id)
@@ -170,9 +305,19 @@ impl Resends {
         if node != operation.request.node {
             response.node.get_or_insert(node);
         }
+        if let Some(success) = operation.success.take() {
+            // The client has to learn that its session may have ended.
+            let is_lost = self.keeps_sessions && !is_answered;
+            (response.fail, response.info) = (None, response.info.take().or(response.fail.take()));
+            return self.finish(id, if is_lost { response } else { success });
+        }
+        let has_time = now + Duration::from_millis(operation.request.timeout_ms / 2) < operation.deadline;
+        if response.ok && operation.is_repeated && operation.attempts == 1 && has_time {
+            (operation.success, operation.next_at) = (Some(response), Some(now));
+            return None;
+        }
         if response.ok || response.unreadable {
-            self.open.remove(&id);
-            return Some(response);
+            return self.finish(id, response);
         }
         if response.fail.is_none() {
             operation.indeterminate = Some(response.clone());
@@ -189,8 +334,22 @@ impl Resends {
         if resends || self.in_flight.values().any(|attempt| attempt.operation == id) {
             return None;
         }
-        let operation = self.open.remove(&id)?;
-        operation.indeterminate.or(operation.rejection).or(Some(response))
+        let result = operation.indeterminate.take().or(operation.rejection.take());
+        self.finish(id, result.unwrap_or(response))
+    }
+
+    fn finish(&mut self, id: u64, result: Response) -> Option<Response> {
+        let request = self.open.remove(&id)?.request;
+        if result.ok {
+            self.counts.get_or_insert_default();
+            self.acknowledged.push_back(request);
+            self.acknowledged
+                .drain(..self.acknowledged.len().saturating_sub(REMEMBERED));
+        } else if result.fail.is_none() && self.indeterminate.len() < REMEMBERED {
+            // The first ones of an outage are the likeliest to have taken effect.
+            self.indeterminate.push_back(request);
+        }
+        Some(result)
     }
 }
 
@@ -201,11 +360,11 @@ mod tests {
     /// Gives each attempt of one operation a random outcome and latency. Returns the attempts, and whether two overlapped.
     fn simulate(seed: u64, keeps_sessions: bool) -> (Vec<Request>, bool) {
         let (mut resends, mut rng, began) = (
-            Resends::new(seed, keeps_sessions),
+            Resends::new(seed, keeps_sessions, false),
             stream(seed, "test"),
             Instant::now(),
         );
-        resends.is_active = true;
+        resends.phase = Phase::Main;
         let first = Request {
             id: 7,
             request_id: Some("a".to_owned()),

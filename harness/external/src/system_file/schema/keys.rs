@@ -187,6 +187,12 @@ pub(super) const NODE: &[Key] = &[
         example: r#"true"#,
     },
     Key {
+        name: "fixed_keys",
+        kind: Kind::Boolean,
+        about: "Whether the store holds only a limited set of keys, so that tests use no fresh keys. Default: false.",
+        example: r#"true"#,
+    },
+    Key {
         name: "shared_disk",
         kind: Kind::Boolean,
         about: "Whether disk and file faults cover `{{ shared }}` instead of `{{ data }}`. Each then hits all nodes. Default: false.",

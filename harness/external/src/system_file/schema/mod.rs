@@ -303,6 +303,8 @@ pub struct SystemFile {
     pub durable_setup: bool,
     /// Whether a power failure may lose the latest writes.
     pub has_prefix_durability: bool,
+    /// Whether the store holds only the workload's ordinary keys.
+    pub has_fixed_keys: bool,
     /// Whether disk faults cover the shared directory, instead of those of the nodes.
     pub shared_disk: bool,
     /// Whether nodes reach each other at localhost, if the file states that.

@@ -65,6 +65,7 @@ pub(super) struct SystemFileReader<'t> {
     failover: Failover,
     durable_setup: bool,
     has_prefix_durability: bool,
+    has_fixed_keys: bool,
     shared_disk: bool,
     localhost: Option<bool>,
     max_outage: Option<Duration>,
@@ -192,6 +193,7 @@ impl SystemFileReader<'_> {
             // The loss of its tables would be legal, and leave nothing to test.
             durable_setup: self.durable_setup || self.has_prefix_durability,
             has_prefix_durability: self.has_prefix_durability,
+            has_fixed_keys: self.has_fixed_keys,
             shared_disk: self.shared_disk,
             localhost: self.localhost,
             max_outage: self.max_outage,
@@ -278,6 +280,7 @@ impl SystemFileReader<'_> {
             "max_outage" => self.max_outage = self.read_duration(key, item),
             "durability" => self.read_durability(key, item),
             "durable_setup" => self.durable_setup |= self.read_flag(key, item),
+            "fixed_keys" => self.has_fixed_keys |= self.read_flag(key, item),
             "localhost" => self.localhost = Some(self.read_flag(key, item)),
             "shared_disk" => self.shared_disk |= self.read_flag(key, item),
             "start_timeout" | "patience" => *patience = (*patience).max(self.read_duration(key, item)),

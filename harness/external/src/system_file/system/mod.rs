@@ -22,9 +22,10 @@ use perjury_nemesis::faults::{graceful_restart, lost_response, upgrade};
 use perjury_nemesis::paced::Until;
 use perjury_nemesis::{Nemesis, kinds, list_nodes};
 use perjury_results::{SystemFileRecord, TestRecord, failpoints};
-use perjury_runner::{External, Failover, FinishedTest, Runner, TrialFailure};
+use perjury_runner::{External, Failover, FinishedTest, Runner};
+use perjury_verdict::{Circumstance, Incident};
 use perjury_workloads::defined::DefinedWorkload;
-use perjury_workloads::{Gap, GapKind, Workload, guarantees_of};
+use perjury_workloads::{Workload, guarantees_of};
 
 use super::crash_states::{self, Site};
 use super::driver::EmbeddedDriver;
@@ -39,6 +40,9 @@ pub type CustomWorkload = Box<dyn Fn() -> Box<dyn Workload>>;
 
 /// The name of every such workload in a record.
 pub const CUSTOM_WORKLOAD: &str = "custom";
+
+/// The folder of a run that has the logs of a cluster that only saw the trial of fresh keys.
+const TRIAL_LOGS: &str = "trial-logs";
 
 const HEALING_MARGIN: Duration = Duration::from_secs(5);
 
@@ -83,48 +87,35 @@ impl ExternalSystem {
         checks::runner_of(self, record, options)
     }
 
-    /// Starts over with a new cluster, because a failed trial may have changed other keys or crashed a program.
+    /// Starts over with a new cluster, because the trial may have changed other keys. The new run keeps the trial's failures.
     fn start_over(
         &mut self,
         record: &TestRecord,
-        failure: TrialFailure,
+        trial: &FinishedTest,
         problem: &str,
         context: &mut RunContext<'_>,
     ) -> Result<ExecutedTest> {
-        // The trial may have used up a bug that occurs only once, as in the first snapshot.
-        let keeps_keys = failure == TrialFailure::MissedWrite;
-        let how = if keeps_keys {
-            "to prove what the trial of fresh keys saw"
-        } else {
-            "without fresh keys, so an overwrite can hide a lost write"
-        };
-        context.events.note(format_args!("warning: starting again {how}: {problem}\nhint: if the store holds only a limited set of keys, pass --fresh-keys off"));
-        context.discard_logs()?;
-        let mut record = record.clone();
-        record.load.fresh_keys = keeps_keys.then_some(true);
-        let mut executed = self.run_cluster(&record, true, context)?;
-        let (coverage, problem) = (
-            &mut executed.finished.coverage,
-            problem.lines().next().unwrap_or_default(),
+        context.events.note(format_args!(
+            "warning: starting again without fresh keys, so an overwrite can hide a lost write: {problem}\n\
+             hint: if the store holds only a limited set of keys, add `fixed_keys = true` under [node]"
+        ));
+        context.set_logs_aside(TRIAL_LOGS)?;
+        let summary = trial.summarize(&checks::options_within(context.check_limit));
+        let failures = Incident::all_of(
+            Circumstance::FixedKeys,
+            &summary.to_record(trial, &record.id, Duration::ZERO),
         );
-        coverage.no_fresh_keys = (!keeps_keys).then(|| problem.to_owned());
-        if failure != TrialFailure::FixedKeys {
-            coverage.add_gaps([Gap::new(
-                GapKind::FailedKeyTrial,
-                format!("an earlier cluster failed the trial of fresh keys: {problem}"),
-            )]);
-        }
+        let mut record = record.clone();
+        record.load.fresh_keys = None;
+        let mut executed = self.run_cluster(&record, context)?;
+        executed.finished.incidents.extend(failures);
+        executed.finished.coverage.no_fresh_keys = problem.lines().next().map(str::to_owned);
         Ok(executed)
     }
 
-    fn run_cluster(
-        &mut self,
-        record: &TestRecord,
-        skips_key_trial: bool,
-        context: &mut RunContext<'_>,
-    ) -> Result<ExecutedTest> {
+    fn run_cluster(&mut self, record: &TestRecord, context: &mut RunContext<'_>) -> Result<ExecutedTest> {
         let system_file = self.system_file(record)?;
-        let runner = self.runner(record, &system_file, skips_key_trial)?;
+        let runner = self.runner(record, &system_file, false)?;
         if let Some(timing) = describe_timing(record, &system_file) {
             context.events.note(timing);
         }
@@ -149,14 +140,15 @@ impl ExternalSystem {
             context.events.note(format_args!("warning: {problem}"));
             None
         });
-        let (finished, cluster) = context.drive(runner, cluster.interrupter(), |step, listener| {
+        let (mut finished, mut cluster) = context.drive(runner, cluster.interrupter(), |step, listener| {
             cluster.run(step, listener)
         });
-        if let Some((failure, problem)) = &finished.key_problem
+        if let Some(problem) = finished.fixed_keys.clone()
             && cluster.disk_error().is_none()
         {
+            finished.output = cluster.finish(&mut finished).output;
             drop(cluster);
-            return self.start_over(record, *failure, problem, context);
+            return self.start_over(record, &finished, &problem, context);
         }
         Ok(ExecutedTest {
             system_version,
@@ -217,7 +209,7 @@ impl ExternalSystem {
         ExternalConfig {
             workload: record.workload.clone(),
             deliveries: load::Deliveries::new(record.load, record.seed),
-            resends: load::Resends::new(record.seed, pins_clients),
+            resends: load::Resends::new(record.seed, pins_clients, system_file.has_prefix_durability),
             restart_crashed: TestSpec::of_record(record).is_some_and(|spec| spec.restart_crashed),
             recovery_limit: Duration::from_millis(record.recovery_limit_ms),
             client: self.client.clone(),
@@ -375,7 +367,7 @@ impl Environment for ExternalSystem {
     }
 
     fn run(&mut self, record: &TestRecord, context: &mut RunContext<'_>) -> Result<ExecutedTest> {
-        self.run_cluster(record, false, context)
+        self.run_cluster(record, context)
     }
 
     fn restart(
@@ -387,15 +379,19 @@ impl Environment for ExternalSystem {
         self.run_restart(record, restart, context)
     }
 
-    fn exits_alone(
+    fn start_alone(
         &mut self,
         record: &TestRecord,
         recording: &Recording,
         state: &CrashState,
         disk: usize,
         logs: &Path,
-    ) -> Result<bool> {
-        self.start_alone(record, (recording, state), disk, logs)
+    ) -> Result<Vec<Incident>> {
+        self.start_disk(record, (recording, state), disk, logs)
+    }
+
+    fn find_outside_state(&mut self) -> Option<String> {
+        self.site.as_mut()?.find_outside_state()
     }
 
     fn promise(&self, record: &TestRecord) -> Promise {
@@ -546,6 +542,8 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
         pins_clients: level.map_or(promise == Promise::Sequential, |level| {
             level.order() == Order::Session
         }),
+        reads_may_lag: !matches!(promise, Promise::Linearizable | Promise::Regular)
+            || level.is_some_and(|level| level.order() != Order::Realtime),
         convergence_ms: timing::convergence(record).unwrap_or_default().as_millis() as u64,
         healing_ms: healing_ms(record, system_file),
         waits: record.waits.clone(),
@@ -556,6 +554,8 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
             .is_some_and(|messaging| messaging.reads_consume),
         has_own_operations: perjury_workloads::find(&record.workload).is_none(),
         fresh_keys: record.load.fresh_keys == Some(true),
+        requires_fresh_keys: record.load.requires_fresh_keys,
+        restarts_crashed: TestSpec::of_record(record).is_some_and(|spec| spec.restart_crashed),
         traffic: load::traffic(record, system_file),
         variants: system_file
             .clients

@@ -8,6 +8,7 @@ use perjury_engine::{Error, ExecutedTest, ImageSource, Recording, Restart, Resul
 use perjury_inject::host::failpoints::RecordingOptions;
 use perjury_results::TestRecord;
 use perjury_runner::{Failure, Resume};
+use perjury_verdict::{Doubt, DoubtKind, Incident};
 
 use super::ExternalSystem;
 use crate::system_file::crash_states::{Site, faults};
@@ -40,6 +41,7 @@ impl ExternalSystem {
         let site = self.site_of(record, description)?;
         site.install(&restart.image).map_err(cannot_install)?;
         let (system_file, baseline) = (site.system_file.clone(), site.integrity_baseline.clone());
+        let harmless_lines = site.harmless_lines.clone();
         let (pid_files, net) = (site.pid_files(), site.take_net()?);
         let resume = Resume {
             description: restart.description.to_owned(),
@@ -59,18 +61,17 @@ impl ExternalSystem {
             max_delay: Duration::ZERO,
             sync_delay: Duration::ZERO,
         });
-        let not_started = |this: &Self, error: &StartError| {
-            Ok(ExecutedTest::not_started(
-                this.runner(record, &system_file, true)?,
-                error,
-            ))
-        };
         let mut cluster = match ExternalCluster::prepare(config, net) {
             Ok(cluster) => cluster,
-            Err(error) => return not_started(self, &error),
+            Err(error) => {
+                return Ok(ExecutedTest::not_started(
+                    self.runner(record, &system_file, true)?,
+                    &error,
+                ));
+            }
         };
         let start_ns = runner.start_ns();
-        cluster.resume(start_ns, restart, baseline);
+        cluster.resume(start_ns, restart, baseline, harmless_lines);
         // A program may refuse to start while the process of its pid file seems to run.
         let find_reused = || {
             pid_files
@@ -100,19 +101,26 @@ impl ExternalSystem {
         let mut executed = self.conclude(record, &system_file, (finished, cluster), context)?;
         // The next restart replaces the data, and a finding keeps its image.
         executed.node_data = None;
-        match problem {
-            Some(problem) => not_started(self, &StartError::new(problem)),
-            None => Ok(executed),
+        if let Some(problem) = problem {
+            let finished = &mut executed.finished;
+            finished
+                .harness_errors
+                .push(StartError::new(problem).to_harness_error());
+            finished.doubts.push(Doubt::new(
+                DoubtKind::NeedsReboot,
+                "a reboot would have let the node start",
+            ));
         }
+        Ok(executed)
     }
 
-    pub(super) fn start_alone(
+    pub(super) fn start_disk(
         &mut self,
         record: &TestRecord,
         (recording, state): (&Recording, &CrashState),
         disk: usize,
         logs: &Path,
-    ) -> Result<bool> {
+    ) -> Result<Vec<Incident>> {
         let site = self.site_of(record, &recording.cluster)?;
         site.install_disk(&recording.disks, state, disk)
             .map_err(cannot_install)?;
@@ -133,7 +141,7 @@ impl ExternalSystem {
         };
         config.instrumentation.skips_fsyncs = true;
         let mut cluster = ExternalCluster::prepare(config, site.take_net()?).map_err(Error::harness)?;
-        let exits = cluster.exits_early(&programs);
+        let exits = cluster.start_alone(&programs);
         site.net = Some(cluster.into_net());
         exits.map_err(Error::harness)
     }

@@ -261,7 +261,8 @@ fn supervise(program: u32, commands: &mut Commands, faults: &mut Faults) -> io::
                 }
             }
             Next::Nothing => {}
-            Next::End => return Ok(()),
+            // A crash just before the kill is still reported.
+            Next::End => return reap(program, faults).map(drop),
         }
         faults.tick();
         // It would stay readable while a daemon runs on.

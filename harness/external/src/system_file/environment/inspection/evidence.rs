@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use perjury_inject::host::buffers::{Unflushed, unbuffering_variables};
-use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, CrashName, Ending, Origin, Written};
+use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, CrashName, Ending, Exit, Origin, Written};
 
 use crate::system_file::environment::programs::Program;
 use crate::system_file::protocol::without_colours;
@@ -172,14 +172,21 @@ impl Evidence {
 }
 
 impl Program {
-    /// Names the crash that has just ended its latest start.
-    pub fn name_crash(&self, ending: &Ending) -> CrashName {
+    /// Describes the exit that has just ended its latest start.
+    pub fn examine_exit(&self, ending: Ending) -> Exit {
         let (offset, tail) = self.log.tail(CRASH_REPORT_BYTES, self.evidence.last_start());
         let survived = self.evidence.recent_lengths.get(SURVIVAL_SAMPLES - 1);
         let survived = survived.map_or(0, |length| length.saturating_sub(offset));
         let (earlier, recent) = tail.split_at(tail.len().min(survived as usize));
         let text = |bytes| without_colours(&String::from_utf8_lossy(bytes)).into_owned();
-        CrashName::of(ending, &text(earlier), &text(recent))
+        let (earlier, recent) = (text(earlier), text(recent));
+        Exit {
+            node: self.process.node,
+            program: self.process.name.clone(),
+            name: CrashName::of(&ending, &earlier, &recent),
+            is_memory_fault: ending.is_memory_fault(&recent),
+            ending,
+        }
     }
 
     /// Its supervisor and its unflushed output, if it runs on this machine and its log is checked.

@@ -12,9 +12,11 @@ use std::process::Command;
 use std::time::Instant;
 
 use perjury_engine::event_loop::Inbox;
+use perjury_nemesis::Node;
 use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, Exit, LogReport, MAX_SIGNATURES, NodeOutput};
 
 use super::ExternalCluster;
+use super::restart::address_complaint;
 use crate::log_reports;
 use crate::system_file::protocol::secrets::Secrets;
 use crate::system_file::protocol::without_colours;
@@ -136,9 +138,25 @@ impl ExternalCluster {
         Some(inbox.instant_at(self.output.next_sample_ns - self.start_ns()))
     }
 
+    /// The lines about an address in use that programs have survived, without their numbers.
+    pub(crate) fn survived_address_warnings(&self) -> BTreeSet<String> {
+        let survivors = self.programs.iter().filter(|program| program.exit.is_none());
+        let lines = survivors
+            .filter_map(|program| lines_of(program.log.path()).ok())
+            .flatten()
+            .flatten();
+        lines.filter_map(|line| address_complaint(&line.text)).collect()
+    }
+
     /// Stops all programs and reads their output.
     pub fn inspect(&mut self) -> NodeOutput {
-        let (mut logs, mut assertions) = (LogReader::new(&self.secrets), AssertionReader::new(&self.secrets));
+        self.stop_and_inspect().0
+    }
+
+    /// The same, with the crashes that were not reported yet.
+    pub(super) fn stop_and_inspect(&mut self) -> (NodeOutput, Vec<(Node, String)>) {
+        let secrets = std::sync::Arc::clone(&self.secrets);
+        let (mut logs, mut assertions) = (LogReader::new(&secrets), AssertionReader::new(&secrets));
         // The driver comes first, since it may fail once the nodes are gone.
         let driver = Output {
             name: DRIVER,
@@ -152,6 +170,9 @@ impl ExternalCluster {
             let _ = self.programs.pause(index);
         }
         self.programs.kill_all();
+        let crashes = Vec::from_iter(
+            (0..self.layout.processes.len()).filter_map(|index| self.record_unseen_exit(index)),
+        );
         let (mut checks_logs, mut checks_assertions) = (false, false);
         for (group_index, group) in self.system_file.groups.iter().enumerate() {
             let programs = self.programs.iter();
@@ -176,11 +197,12 @@ impl ExternalCluster {
                 assertions.read_role(&outputs);
             }
         }
-        NodeOutput {
+        let output = NodeOutput {
             logs: checks_logs.then(|| logs.finish()),
             assertions: checks_assertions.then(|| assertions.finish()),
             exits: std::mem::take(&mut self.output.exits),
             reports,
-        }
+        };
+        (output, crashes)
     }
 }

@@ -61,10 +61,6 @@ struct Active {
 }
 
 impl Procedures {
-    pub fn is_quiet(&self) -> bool {
-        self.active.is_empty()
-    }
-
     /// Signals a procedure to heal. Returns false if no procedure has this id.
     pub fn request_heal(&mut self, id: u32) -> bool {
         self.active.get_mut(&id).is_some_and(|active| {

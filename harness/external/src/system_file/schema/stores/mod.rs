@@ -1,6 +1,6 @@
 //! Roles that other roles keep their state in: `store` starts an included server, and `protocol` marks one of the file's own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
 use std::time::Duration;
 
@@ -235,6 +235,24 @@ impl SystemFile {
     pub fn is_caller(&self, group: &ProcessGroup) -> bool {
         let is_given = |store: &ProcessGroup| store.store.is_some() && group.uses(&store.name);
         group.store.is_none() && (self.groups.iter().any(is_given) || self.included_s3().is_some())
+    }
+
+    /// The indexes of the roles whose addresses a role is given, directly or through others. It includes itself only if its
+    /// instances know each other.
+    pub fn roles_used_by(&self, group: usize) -> BTreeSet<usize> {
+        let (mut used, mut pending) = (BTreeSet::new(), vec![group]);
+        while let Some(index) = pending.pop() {
+            let user = &self.groups[index];
+            let is_used = |&(other, role): &(usize, &ProcessGroup)| {
+                user.uses(&role.name)
+                    || other == index && (user.uses("all") || user.uses("others"))
+                    // Its address is in the environment of all roles.
+                    || role.included_store().is_some_and(|store| store.protocol == Protocol::S3)
+            };
+            let roles = self.groups.iter().enumerate().filter(is_used);
+            pending.extend(roles.map(|(other, _)| other).filter(|other| used.insert(*other)));
+        }
+        used
     }
 
     /// Why an included store rules out a sort of faults, if one does.

@@ -1,0 +1,113 @@
+//! Recognizes a write that is gone from every node by the final reads, which a minimal counterexample leaves out.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::history::final_phase::FinalPhase;
+use crate::history::{Function, History, Operation, Outcome, Value};
+use crate::verdict::Witness;
+use crate::words;
+
+/// The final reads of a history of registers.
+pub(crate) struct FinalReads<'h> {
+    after: u64,
+    /// The nodes that served any.
+    nodes: BTreeSet<&'h Option<Arc<str>>>,
+}
+
+/// A lost write.
+pub(crate) struct Loss {
+    /// The write, and a read that misses it.
+    pub witness: Witness,
+    /// The conclusion, starting in lower case.
+    pub sentence: String,
+}
+
+/// The value that an update leaves if it takes effect.
+fn written(operation: &Operation) -> Option<&Value> {
+    match (&operation.f, &operation.argument) {
+        _ if operation.completion.outcome == Outcome::Fail => None,
+        (Function::Write, value) => Some(value),
+        (Function::Cas, Value::List(pair)) => pair.get(1),
+        (Function::Delete, _) => Some(&Value::Nil),
+        _ => None,
+    }
+}
+
+impl<'h> FinalReads<'h> {
+    /// `None` unless the history marks its final reads.
+    pub(crate) fn of(history: &'h History) -> Option<Self> {
+        let phase = Some(FinalPhase::of(history, [])).filter(|phase| phase.is_recorded)?;
+        let mut reads = FinalReads {
+            after: phase.after.index,
+            nodes: BTreeSet::new(),
+        };
+        let all = history.operations.iter().filter(|one| reads.contains(one));
+        reads.nodes = all.map(|read| &read.completion.node).collect();
+        Some(reads)
+    }
+
+    fn contains(&self, operation: &Operation) -> bool {
+        operation.f == Function::Read
+            && operation.completion.outcome == Outcome::Ok
+            && operation.invoked.index > self.after
+    }
+
+    /// The loss on one key: an acknowledged update, after which every node's final reads returned an older value.
+    pub(crate) fn find_loss(&self, operations: &[&Operation]) -> Option<Loss> {
+        let is_known = |f: &Function| {
+            matches!(
+                f,
+                Function::Read | Function::Write | Function::Cas | Function::Delete
+            )
+        };
+        let all = || operations.iter().copied();
+        let reads = Vec::from_iter(all().filter(|one| self.contains(one)));
+        let nodes = BTreeSet::from_iter(reads.iter().map(|read| &read.completion.node));
+        if nodes != self.nodes || !all().all(|one| is_known(&one.f)) {
+            return None;
+        }
+        let (&read, values) = (
+            reads.first()?,
+            BTreeSet::from_iter(reads.iter().map(|read| &read.completion.value)),
+        );
+        let sources = || all().filter(|one| written(one).is_some_and(|value| values.contains(value)));
+        let has_source =
+            |value: &&Value| **value == Value::Nil || sources().any(|one| written(one) == Some(value));
+        // An indeterminate update may take effect at any time.
+        if !values.iter().all(has_source) || sources().any(|one| one.completion.outcome != Outcome::Ok) {
+            return None;
+        }
+        let newest = sources().map(Operation::returned).max();
+        let lost = all().find(|one| {
+            one.completion.outcome == Outcome::Ok
+                && written(one).is_some_and(|value| !values.contains(value))
+                && Some(one.invoked.index) > newest
+                && one.returned() < read.invoked.index
+        })?;
+        let sentence = format!(
+            "{} was acknowledged, but {} at {} found {}: a lost write.",
+            words::name_operation(lost),
+            words::count(reads.len(), "final read"),
+            words::count(nodes.len(), "node"),
+            if values.iter().all(|value| **value == Value::Nil) {
+                "no value"
+            } else {
+                "an older value"
+            },
+        );
+        let source = sources()
+            .filter(|one| written(one) == Some(&read.completion.value))
+            .last();
+        let core = Vec::from_iter(source.into_iter().chain([lost, read]));
+        let mut story = words::describe_operations(core.iter().copied());
+        story.push(words::capitalize(&sentence));
+        let witness = Witness {
+            key: read.key.clone(),
+            operations: core.into_iter().cloned().collect(),
+            culprit: Some(read.id),
+            ..Witness::from_story(story)
+        };
+        Some(Loss { witness, sentence })
+    }
+}

@@ -1,0 +1,239 @@
+//! Lets a store misbehave at any point in the life of a command, which then must not exit with 0.
+//!
+//! The sweep knows no phase of Perjury. It counts the requests and starts of a run in which the store behaves, and chooses
+//! among them. The store's own log is the witness, whatever Perjury has recorded.
+
+pub mod store;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, LazyLock, Mutex, OnceLock};
+use std::{fmt, fs, io};
+
+use libtest_mimic::{Completion, Failed, Trial};
+use perjury_inject::host::allowed;
+use serde::{Deserialize, Serialize};
+
+use crate::random::{Random, Stream};
+use crate::run::{self, OUTPUT, run_line};
+
+/// The seeds below this have each command once for each system.
+pub const QUICK_SEEDS: u64 = 2 * COMMANDS.len() as u64;
+
+/// A busy machine can leave a correct store without a verdict.
+const MAX_TRIES: u64 = 3;
+
+const OPTIONS: &str = "--system ./store.toml --rate 60 --recovery-limit 3s";
+
+const COMMANDS: [&str; 5] = [
+    "test OPTIONS -n kill -t 3s",
+    "test OPTIONS -t 1s --crash-states 2s",
+    "hunt OPTIONS -n kill -t 3s --runs 3 --jobs 1 --workload WORKLOAD",
+    "hunt OPTIONS --crash-states --for 9s --jobs 1 --workload WORKLOAD",
+    "regress regression.json --runs 3",
+];
+
+const CLUSTER: &str = r#"
+[node]
+count = 3
+failover = "never"
+start_timeout = "5s"
+start = "PROGRAM {{ http.listen }} {{ data }} {{ '-' if index == 1 else all[0].http }}"
+
+[client]
+read = ["GET /read/{{ key }}", "json"]
+write = "POST /write/{{ key }}/{{ value }}"
+"#;
+
+const SERVICE: &str = r#"
+[role.db]
+protocol = "http"
+start_timeout = "5s"
+start = "PROGRAM {{ http.listen }} {{ data }} -"
+
+[role.api]
+count = 2
+start = "PROGRAM {{ http.listen }} {{ data }} {{ db.http }}"
+
+[client]
+idempotent = "add"
+members = ["GET /members/{{ key }}", "json"]
+add = "POST /add/{{ key }}/{{ value }}"
+"#;
+
+const REGRESSION: &str = r#"{"perjury_regression": 1, "failure": "node crashed", "reproduced": {"failures": 10, "runs": 10},
+  "coverage": {"effective_faults": 1}, "target": {"external": {"system": "./store.toml"}}, "settings": {},
+  "options": {"time_limit": "2s", "rate": 60, "recovery_limit": "3s"},
+  "plan": {"steps": [{"at_ms": 700, "id": 1, "inject": {"kind": "kill", "crash": "kill", "target": {"nodes": ["n2"]}}},
+    {"at_ms": 900, "id": 1, "heal": true}]}}"#;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Misbehaviour {
+    Crashes,
+    /// Its reads return a value that nobody wrote.
+    Invents,
+    /// Its reads miss acknowledged writes.
+    Forgets,
+    /// It responds with an error, also after a restart.
+    FailsForGood,
+}
+
+/// Requests and starts are counted from 1, across all processes and clusters of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Trigger {
+    Request(u64),
+    Start(u64),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Setting {
+    command: &'static str,
+    is_service: bool,
+}
+
+/// How many requests and starts a command has if the store behaves.
+#[derive(Clone, Copy)]
+struct Life {
+    requests: u64,
+    starts: u64,
+}
+
+impl fmt::Display for Setting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = self.command.split(' ').next().unwrap_or_default();
+        let images = if self.has_images() { " with images" } else { "" };
+        write!(
+            f,
+            "{name}{images}, {}",
+            if self.is_service { "service" } else { "cluster" }
+        )
+    }
+}
+
+impl Setting {
+    fn has_images(self) -> bool {
+        self.command.contains("--crash-states")
+    }
+
+    /// Runs the command in a new folder, and returns that with the exit code.
+    fn run(
+        self,
+        seed: u64,
+        order: Option<(Misbehaviour, Trigger)>,
+    ) -> io::Result<(tempfile::TempDir, Option<i32>)> {
+        let folder = tempfile::Builder::new()
+            .prefix(&format!("perjury-sweep-{seed}-"))
+            .disable_cleanup(std::env::var_os("CONFORMANCE_KEEP").is_some())
+            .tempdir()?;
+        let path = folder.path();
+        let program = format!(
+            "'{}' {} 0 '{}'",
+            std::env::current_exe()?.display(),
+            crate::SWEPT_NODE,
+            path.display()
+        );
+        let (file, workload) = if self.is_service {
+            (SERVICE, "set")
+        } else {
+            (CLUSTER, "register")
+        };
+        fs::write(path.join("store.toml"), file.replace("PROGRAM", &program))?;
+        fs::write(path.join("regression.json"), REGRESSION)?;
+        fs::write(path.join(store::ORDER), serde_json::to_vec(&order)?)?;
+        let line = self
+            .command
+            .replace("OPTIONS", OPTIONS)
+            .replace("WORKLOAD", workload);
+        let code = run_line(path, &format!("{line} --seed {seed}"))?;
+        Ok((folder, code))
+    }
+
+    /// Measures it once. A correct store has to pass.
+    fn life(self) -> Result<Life, String> {
+        type Measurement = Arc<OnceLock<Result<Life, String>>>;
+        static LIVES: LazyLock<Mutex<BTreeMap<Setting, Measurement>>> = LazyLock::new(Mutex::default);
+        let life = Arc::clone(LIVES.lock().expect("no panic").entry(self).or_default());
+        let measure = || {
+            for seed in 1..=MAX_TRIES {
+                let (folder, code) = self.run(seed, None).map_err(|error| error.to_string())?;
+                let [requests, starts] =
+                    [store::REQUESTS, store::STARTS].map(|name| read(folder.path(), name).len() as u64);
+                match code {
+                    Some(0) => return Ok(Life { requests, starts }),
+                    Some(2) if seed < MAX_TRIES => {}
+                    _ => {
+                        return Err(format!(
+                            "a correct store got the exit code {code:?}:\n{}",
+                            read(folder.path(), OUTPUT)
+                        ));
+                    }
+                }
+            }
+            unreachable!("the last try returns")
+        };
+        life.get_or_init(measure).clone()
+    }
+}
+
+fn read(folder: &Path, name: &str) -> String {
+    fs::read_to_string(folder.join(name)).unwrap_or_default()
+}
+
+pub fn trial(seed: u64) -> Trial {
+    let setting = Setting {
+        command: COMMANDS[seed as usize % COMMANDS.len()],
+        is_service: seed % 2 == 1,
+    };
+    Trial::ignorable_test(format!("sweep {seed}: {setting}"), move || match allowed::disks()
+        .and_then(|()| allowed::system_calls())
+    {
+        Err(reason) if setting.has_images() => Ok(Completion::ignored_with(reason)),
+        _ => sweep(seed, setting).map(|()| Completion::Completed),
+    })
+}
+
+/// Short phases are at either end of a run, so those get half of the requests.
+fn choose(seed: u64, life: Life) -> (Misbehaviour, Trigger) {
+    use Misbehaviour::*;
+    let mut random = Random::new(seed, Stream::Sweep);
+    let misbehaviour = random.pick(&[Crashes, Invents, Forgets, FailsForGood]);
+    let trigger = match random.below(8) {
+        0 | 1 => Trigger::Start(1 + random.below(life.starts)),
+        2 => Trigger::Request(1 + random.below(30)),
+        3 => Trigger::Request(1 + random.below(300)),
+        4 => Trigger::Request(life.requests.saturating_sub(random.below(150)).max(1)),
+        _ => Trigger::Request(1 + random.below(life.requests)),
+    };
+    (misbehaviour, trigger)
+}
+
+fn sweep(seed: u64, setting: Setting) -> Result<(), Failed> {
+    let order @ (misbehaviour, trigger) = choose(seed, setting.life()?);
+    let (folder, code) = setting.run(seed, Some(order))?;
+    let [witnesses, output] = [store::WITNESSES, OUTPUT].map(|name| read(folder.path(), name));
+    let mut allowed = output
+        .lines()
+        .filter(|line| line.trim_start().to_lowercase().starts_with("allowed "));
+    let is_allowed = match misbehaviour {
+        Misbehaviour::Crashes => allowed.any(|line| line.contains(store::LAST_WORDS)),
+        Misbehaviour::FailsForGood => allowed.any(|line| line.contains("counts as a follower")),
+        Misbehaviour::Invents | Misbehaviour::Forgets => false,
+    };
+    let witness = witnesses.lines().next();
+    let result = format!("{misbehaviour:?} at {trigger:?}, witness {witness:?}, exit code {code:?}");
+    println!("sweep {seed}: {setting}: {result}");
+    match (code, witness) {
+        (Some(0), Some(_)) if !is_allowed => {}
+        // A kill can come between a wrong response and its witness, but not in a crash.
+        (Some(1), None) if misbehaviour == Misbehaviour::Crashes => {}
+        (Some(0 | 1 | 2 | 255), _) => return Ok(()),
+        _ => {}
+    }
+    let (output, program) = (folder.keep().join(OUTPUT), run::perjury());
+    Err(format!(
+        "{result}\n  output   {}\n  repeat   CONFORMANCE_MATCH=sweep .ci/conformance {} {seed} 1",
+        output.display(),
+        program.display()
+    )
+    .into())
+}

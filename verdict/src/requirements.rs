@@ -1,0 +1,193 @@
+//! The evidence that a run without a failure needs to be valid. The manual's list is generated from [`REQUIREMENTS`].
+
+use perjury_nemesis::Node;
+use perjury_workloads::GapKind;
+
+use crate::observations::Observations;
+use crate::requests::{Ending, Exchange, Stage};
+use crate::words::{count, plural};
+
+/// One unreadable response is tolerated per this many successes, since faults can cause some.
+const SUCCESSES_PER_UNREADABLE: u64 = 10;
+
+/// Fewer failures may be bad luck.
+const MIN_FAILURES: u64 = 20;
+
+pub(crate) struct Requirement {
+    /// The evidence, for the manual.
+    pub needs: &'static str,
+    pub gap: GapKind,
+    /// Whether it applies only to an external system, and only if no failure or interruption explains what is missing.
+    pub needs_complete_run: bool,
+    /// What is missing.
+    pub missing: fn(&Observations) -> Vec<String>,
+}
+
+pub(crate) static REQUIREMENTS: [Requirement; 9] = [
+    Requirement {
+        needs: "At most about a tenth of a function's responses are unreadable, and none because of a mistake in the system file.",
+        gap: GapKind::UnreadableResponses,
+        needs_complete_run: false,
+        missing: |run| {
+            let lines = run.unreadable.iter().filter_map(|(f, responses)| {
+                let successes = run.coverage.functions.get(f).map_or(0, |counts| counts.ok);
+                let are_many = responses.count > successes / SUCCESSES_PER_UNREADABLE + 1;
+                let (count, why) = (plural(responses.count, "response"), &responses.example);
+                (responses.is_systematic || are_many)
+                    .then(|| format!("{count} to {f} could not be interpreted: {why}"))
+            });
+            lines.collect()
+        },
+    },
+    Requirement {
+        needs: "Each node with undamaged data was ready, and served a probe or rejected it as a healthy follower does.",
+        gap: GapKind::RecoveryNotShown,
+        needs_complete_run: true,
+        missing: |run| {
+            let has_recovered = |node: &Node| {
+                run.recovery
+                    .iter()
+                    .any(|one| one.node == *node && one.evidence.is_some())
+                    && run.requests.last(Stage::Recovery, *node).is_some()
+                    && run.requests.successes(Stage::Recovery).next().is_some()
+            };
+            let nodes = nodes_of(run).filter(|node| !has_recovered(node));
+            nodes
+                .map(|node| format!("the recovery of {node} was not observed"))
+                .collect()
+        },
+    },
+    Requirement {
+        needs: "All final reads succeeded.",
+        gap: GapKind::CutShort,
+        needs_complete_run: true,
+        missing: |run| Vec::from_iter(reason(!run.has_final_reads, "the final reads are incomplete")),
+    },
+    Requirement {
+        needs: "No final read had to go to another node, except after the rejection of a healthy follower.",
+        gap: GapKind::LastingErrors,
+        needs_complete_run: false,
+        missing: |run| {
+            let requests = &run.requests;
+            let lines = nodes_of(run).filter(|_| run.has_final_reads).filter_map(|node| {
+                let (read, _) = requests.failing_reads.get(&node)?.first_key_value()?;
+                let failed = requests
+                    .of(Stage::FinalRead)
+                    .filter(|one| one.node == node && one.ending != Ending::Ok);
+                let error = failed.max_by_key(|one| one.count).map_or("", |one| &one.error);
+                Some(format!(
+                    "the final read of {read} kept failing at {node}: {error}"
+                ))
+            });
+            lines.collect()
+        },
+    },
+    Requirement {
+        needs: "The cluster accepted a write after the final reads, if the workload writes.",
+        gap: GapKind::RecoveryNotShown,
+        needs_complete_run: true,
+        missing: |run| {
+            let is_shown = run.accepted_write && run.requests.successes(Stage::LastWrite).next().is_some();
+            Vec::from_iter(reason(
+                run.tried_write && !is_shown,
+                "no write was accepted at the end",
+            ))
+        },
+    },
+    Requirement {
+        needs: "No instance of a service gave only server errors to a request that another one served.",
+        gap: GapKind::LastingErrors,
+        needs_complete_run: true,
+        missing: |run| {
+            let nodes = nodes_of(run).filter(|_| run.test.is_stateless_service && !run.test.is_short);
+            nodes.filter_map(|node| never_served(run, node)).collect()
+        },
+    },
+    Requirement {
+        needs: "No function got only server errors.",
+        gap: GapKind::LastingErrors,
+        needs_complete_run: true,
+        missing: |run| {
+            let unserved = run
+                .coverage
+                .functions
+                .iter()
+                .filter(|(_, counts)| counts.count_succeeded() == 0 && counts.info >= MIN_FAILURES);
+            let lines = unserved.filter_map(|(f, _)| {
+                let error = run
+                    .requests
+                    .of(Stage::Main)
+                    .find(|one| one.f.as_ref() == Some(f) && one.is_server_error())?;
+                Some(format!("no {f} succeeded: {}", error.error))
+            });
+            lines.collect()
+        },
+    },
+    Requirement {
+        needs: "Most operations succeeded while no fault was active, not counting aborts and the rejections of followers.",
+        gap: GapKind::MostlyFailing,
+        needs_complete_run: false,
+        missing: |run| {
+            let quiet = run.quiet_operations.iter();
+            let bad = quiet.filter(|quiet| quiet.failed >= MIN_FAILURES && quiet.failed > quiet.succeeded);
+            bad.map(|quiet| {
+                let (failed, all) = (count(quiet.failed), count(quiet.failed + quiet.succeeded));
+                format!(
+                    "{failed} of {all} operations failed while no fault was active: {}",
+                    quiet.error
+                )
+            })
+            .collect()
+        },
+    },
+    Requirement {
+        needs: "Idempotent operations were resent, and some of them after a restart if there was one.",
+        gap: GapKind::NoResends,
+        needs_complete_run: true,
+        missing: |run| {
+            let Some(resends) = run.resends.filter(|_| !run.test.is_short) else {
+                return Vec::new();
+            };
+            let lacks_late_one = resends.has_restart && resends.after_restart == 0;
+            let none = reason(
+                resends.answered == 0,
+                "no resend of an idempotent operation got a response",
+            );
+            Vec::from_iter(none.or(reason(
+                lacks_late_one,
+                "no idempotent operation from before a restart got a response when it was resent",
+            )))
+        },
+    },
+];
+
+pub(crate) fn reason(holds: bool, text: &str) -> Option<String> {
+    holds.then(|| text.to_owned())
+}
+
+/// The nodes that have to recover.
+pub(crate) fn nodes_of(run: &Observations) -> impl Iterator<Item = Node> {
+    (1..=run.test.nodes)
+        .map(Node)
+        .filter(|node| !run.damaged.contains(node))
+}
+
+/// A function that an instance of a service never served, although another one did. A standby would not give a server error.
+fn never_served(run: &Observations, node: Node) -> Option<String> {
+    let earlier = run
+        .requests
+        .of(Stage::Healthy)
+        .chain(run.requests.of(Stage::Main));
+    let own = earlier.filter(|one| one.node == node && one.responder.is_none() && one.f.is_some());
+    let error = own.filter(|one| one.is_server_error()).find(|error| {
+        let is_served = |one: &Exchange| one.is_same_request(error) && one.is_served();
+        let mut at_node = run.requests.exchanges.iter().filter(|one| one.node == node);
+        !at_node.any(is_served) && run.requests.earlier_successes().any(is_served)
+    })?;
+    Some(format!(
+        "{node} never served {}, although another instance did: {}. If it is a standby, set `leader` or `failover`, or classify \
+         that response with `fail`",
+        error.f.as_deref()?,
+        error.error
+    ))
+}
