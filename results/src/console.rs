@@ -193,7 +193,11 @@ fn write_crash_states(out: &mut String, evidence: &Evidence, paint: Styler) -> s
         for why in crash_states::describe_skipped(search) {
             writeln!(out, "  {} {why}", paint.bold("skipped  "))?;
         }
-        if let Some((failed, tried)) = evidence.crashes.as_ref().map(|crashes| crashes.repeats) {
+        let crashes = evidence
+            .crashes
+            .as_ref()
+            .filter(|_| Badge::of(evidence) == Badge::Invalid);
+        if let Some((failed, tried)) = crashes.map(|crashes| crashes.repeats) {
             let tried = words::plural(tried.into(), "restart");
             writeln!(
                 out,

@@ -6,20 +6,18 @@ use std::time::Duration;
 
 use perjury_checker::words::capitalize;
 use perjury_checker::{Finding, Verdict};
-use perjury_workloads::{Anomaly, Coverage, Gap, GapKind, crash_signature};
+use perjury_workloads::{Anomaly, Coverage, Gap, GapKind};
 
 use crate::checked::{Checked, Detail, anomalies_of};
 use crate::data::REPLICA_STATE;
 use crate::exit;
-use crate::failure::Failure;
+use crate::failure::{Failure, record_failure};
 use crate::harness_error::{HarnessError, HarnessErrorKind};
 use crate::incident::Incident;
 use crate::observations::Observations;
-use crate::output::CrashName;
 use crate::output::FirstPanic;
 use crate::record::{
-    Excused, LIVENESS, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure, SystemFailureKind, VerdictFields,
-    VerdictRecord,
+    Excused, LIVENESS, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure, VerdictFields, VerdictRecord,
 };
 use crate::requirements::REQUIREMENTS;
 use crate::rules::{Effect, Excuse, find_excuse};
@@ -124,7 +122,7 @@ pub fn decide(run: &Observations, mut checked: Checked) -> Summary {
         .sort_by_key(|one| one.property != REPLICA_STATE || one.verdict != Verdict::Invalid);
     (summary.outcome, summary.exit_code) = summary.conclude(run);
     // A restart ends at its first failure on purpose. The gap would make a run with a known failure unknown.
-    if summary.outcome == RunOutcome::Invalid {
+    if summary.outcome == RunOutcome::Invalid || summary.excused.iter().any(|one| one.is_unresolved) {
         summary.coverage.remove_gap(GapKind::IncompleteRestart);
     }
     Summary(summary)
@@ -400,32 +398,4 @@ fn withdraw_unfounded_passes(mut verdict: VerdictFields) -> VerdictFields {
         .with_evidence(finding.operations, Vec::new());
     }
     verdict
-}
-
-/// `name` is that of a crash, if the environment has examined it.
-pub(crate) fn record_failure(failure: &Failure, name: Option<&CrashName>) -> SystemFailure {
-    let (kind, at, node) = match failure {
-        Failure::NodeDied { node, at, .. } => (SystemFailureKind::Crash, *at, Some(*node)),
-        Failure::NeverServed { .. } => (SystemFailureKind::NeverAvailable, 0, None),
-        Failure::DidNotRecover { .. } | Failure::Degraded { .. } => {
-            (SystemFailureKind::NotRecovered, 0, None)
-        }
-        Failure::DidNotRejoin { .. } => (SystemFailureKind::NotRejoined, 0, None),
-        Failure::FinalReadsFailed { .. } => (SystemFailureKind::FinalReadsFailed, 0, None),
-        Failure::NoWriteAccepted { .. } => (SystemFailureKind::NoWriteAccepted, 0, None),
-        Failure::Outage { outage, .. } => (SystemFailureKind::Outage, outage.at, None),
-    };
-    SystemFailure {
-        at,
-        node,
-        reason: failure.to_string(),
-        kind: Some(kind),
-        former_signature: name.and_then(|name| name.former_signature.clone()),
-        signature: match failure {
-            Failure::NodeDied { reason, .. } => {
-                name.map_or_else(|| crash_signature(reason), |name| name.signature.clone())
-            }
-            _ => None,
-        },
-    }
 }

@@ -4,9 +4,12 @@ use std::fmt;
 
 use perjury_checker::words::duration;
 use perjury_nemesis::Node;
+use perjury_workloads::crash_signature;
 use serde::{Deserialize, Serialize};
 
 use crate::availability::Outage;
+use crate::output::CrashName;
+use crate::record::{SystemFailure, SystemFailureKind};
 
 /// A failure of the system under test that is detected without checking the history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,4 +159,32 @@ impl fmt::Display for Failure {
 fn list_obstacles(nodes: &[(Node, String)]) -> String {
     let nodes = nodes.iter().map(|(node, why)| format!("{node} ({why})"));
     nodes.collect::<Vec<_>>().join(", ")
+}
+
+/// `name` is that of a crash, if the environment has examined it.
+pub(crate) fn record_failure(failure: &Failure, name: Option<&CrashName>) -> SystemFailure {
+    let (kind, at, node) = match failure {
+        Failure::NodeDied { node, at, .. } => (SystemFailureKind::Crash, *at, Some(*node)),
+        Failure::NeverServed { .. } => (SystemFailureKind::NeverAvailable, 0, None),
+        Failure::DidNotRecover { .. } | Failure::Degraded { .. } => {
+            (SystemFailureKind::NotRecovered, 0, None)
+        }
+        Failure::DidNotRejoin { .. } => (SystemFailureKind::NotRejoined, 0, None),
+        Failure::FinalReadsFailed { .. } => (SystemFailureKind::FinalReadsFailed, 0, None),
+        Failure::NoWriteAccepted { .. } => (SystemFailureKind::NoWriteAccepted, 0, None),
+        Failure::Outage { outage, .. } => (SystemFailureKind::Outage, outage.at, None),
+    };
+    SystemFailure {
+        at,
+        node,
+        reason: failure.to_string(),
+        kind: Some(kind),
+        former_signature: name.and_then(|name| name.former_signature.clone()),
+        signature: match failure {
+            Failure::NodeDied { reason, .. } => {
+                name.map_or_else(|| crash_signature(reason), |name| name.signature.clone())
+            }
+            _ => None,
+        },
+    }
 }

@@ -5,13 +5,10 @@ use perjury_workloads::Anomaly;
 use serde::{Deserialize, Serialize};
 
 use crate::checked::{Checked, anomalies_of};
-use crate::decision::record_failure;
-use crate::failure::Failure;
+use crate::failure::{Failure, record_failure};
 use crate::failure_kinds::{describe, name_failure};
 use crate::output::Exit;
 use crate::record::{ExcuseKind, Excused, SystemFailure, VerdictRecord};
-use crate::rules::{Effect, find_excuse};
-use crate::suspect::Suspect;
 
 /// A failure that did not end the test. It counts like any other, unless a rule covers its circumstance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,12 +120,6 @@ impl Incident {
             .iter()
             .map(describe)
             .chain(failure.map(|named| named.kind))
-    }
-
-    /// Whether a run with this incident can still be valid.
-    pub fn is_allowed(&self) -> bool {
-        find_excuse(&Suspect::of_incident(&Default::default(), self))
-            .is_some_and(|(rule, _)| rule.effect == Effect::Allowed)
     }
 }
 

@@ -7,7 +7,7 @@ use perjury_workloads::GapKind;
 
 use crate::failure::Failure;
 use crate::harness_error::HarnessErrorKind;
-use crate::incident::{Circumstance, DoubtKind};
+use crate::incident::{Circumstance, DoubtKind, Incident};
 use crate::observations::{DiskConflictKind, Observations};
 use crate::record::ExcuseKind;
 use crate::requests::{Contact, Ending, Exchange, Stage};
@@ -529,6 +529,14 @@ pub(crate) fn find_excuse(suspect: &Suspect<'_>) -> Option<(&'static Excuse, Str
     };
     let mut rules = table.iter().filter(|rule| rule.covers.contains(&suspect.class));
     rules.find_map(|rule| Some((rule, (rule.applies)(suspect)?)))
+}
+
+impl Incident {
+    /// Whether a run with this incident can still be valid.
+    pub fn is_allowed(&self) -> bool {
+        find_excuse(&Suspect::of_incident(&Default::default(), self))
+            .is_some_and(|(rule, _)| rule.effect == Effect::Allowed)
+    }
 }
 
 /// The excuses as a Markdown table, and the requirements as a list.

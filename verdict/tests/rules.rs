@@ -5,8 +5,9 @@ use perjury_nemesis::{Node, stream};
 use perjury_verdict::load::LoadSample;
 use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
 use perjury_verdict::{
-    DiskConflict, DiskConflictKind, ExcuseKind, Failure, HarnessError, HarnessErrorKind, Observations,
-    Outage, RunOutcome, Summary, UnreadableResponses, decide, describe_rules,
+    Circumstance, DiskConflict, DiskConflictKind, Doubt, DoubtKind, ExcuseKind, Failure, HarnessError,
+    HarnessErrorKind, Incident, Observations, Outage, ResendCounts, RunOutcome, Summary, UnreadableResponses,
+    VerdictRecord, decide, describe_rules, output,
 };
 use perjury_workloads::{Gap, GapKind};
 use rand::seq::IndexedRandom;
@@ -113,6 +114,19 @@ fn write(run: &mut Observations) {
     });
 }
 
+fn degraded(run: &mut Observations) {
+    add(run, Stage::Comparison, 2, Ending::Info);
+    run.failures.push(Failure::Degraded {
+        node: Some(Node(2)),
+        f: "read".to_owned(),
+        served: 0,
+        requests: 100,
+        earlier_percent: 98,
+        limit_ms: LIMIT_MS,
+        error: String::new(),
+    });
+}
+
 fn outage(run: &mut Observations) {
     run.is_outage_proven = true;
     run.failures.push(Failure::Outage {
@@ -201,6 +215,7 @@ const CASES: &[(ExcuseKind, Change, Change)] = {
         (LargeValues, write, |run| run.test.value_size = 4_097),
         (Overload, reads, overload),
         (Overload, divergence, overload),
+        (PartlyRecovered, degraded, |run| set_contact(run, Contact::Busy)),
     ]
 };
 
@@ -232,6 +247,161 @@ const DISK_CASES: &[(ExcuseKind, Change, Change)] = &[
     }),
 ];
 
+fn doubt(run: &mut Observations, kind: DoubtKind) {
+    run.doubts.push(Doubt::new(kind, "a doubt"));
+}
+
+/// The rules for doubts about the whole run.
+const DOUBT_CASES: &[(ExcuseKind, Change, Change)] = &[
+    (ExcuseKind::NeedsReboot, crash, |run| {
+        run.harness_errors
+            .push(HarnessError::new(HarnessErrorKind::StartFailed, ""));
+        doubt(run, DoubtKind::NeedsReboot);
+    }),
+    (ExcuseKind::SharedSlots, anomaly, |run| {
+        doubt(run, DoubtKind::SharedSlots)
+    }),
+    (ExcuseKind::OldMessages, anomaly, |run| {
+        doubt(run, DoubtKind::OldMessages)
+    }),
+    (ExcuseKind::IncompleteImage, anomaly, |run| {
+        doubt(run, DoubtKind::IncompleteImage)
+    }),
+    (ExcuseKind::DoubtfulImage, anomaly, |run| {
+        doubt(run, DoubtKind::DoubtfulImage)
+    }),
+    (ExcuseKind::NotRepeated, reads, |run| {
+        doubt(run, DoubtKind::NotRepeated)
+    }),
+];
+
+/// Each circumstance with its rule, and the outcome of an exit with a code and of a segmentation fault.
+const INCIDENT_CASES: [(Circumstance, ExcuseKind, [RunOutcome; 2]); 6] = {
+    use RunOutcome::*;
+    [
+        (
+            Circumstance::ServiceFault,
+            ExcuseKind::LostStore,
+            [Valid, Invalid],
+        ),
+        (Circumstance::CrashingFault, ExcuseKind::MayCrash, [Valid, Valid]),
+        (Circumstance::FixedKeys, ExcuseKind::FixedKeys, [Valid, Valid]),
+        (
+            Circumstance::StartedAlone,
+            ExcuseKind::StartedAlone,
+            [Valid, Unknown],
+        ),
+        (
+            Circumstance::DisturbedRestart,
+            ExcuseKind::DisturbedRestart,
+            [Valid, Valid],
+        ),
+        (
+            Circumstance::OtherRestart,
+            ExcuseKind::OtherRestart,
+            [Unknown, Unknown],
+        ),
+    ]
+};
+
+fn record_of(run: &Observations) -> VerdictRecord {
+    let valid = vec![Finding::new("set", Verdict::Valid, String::new(), "")];
+    decide(run, valid.into()).to_record(run, "", Default::default())
+}
+
+#[test]
+fn an_exit_is_counted_as_allowed_or_unresolved_or_else_is_a_violation() {
+    for (circumstance, kind, outcomes) in INCIDENT_CASES {
+        for (ending, expected) in [
+            output::Ending::Code(1),
+            output::Ending::Signal("SIGSEGV".to_owned()),
+        ]
+        .into_iter()
+        .zip(outcomes)
+        {
+            let exit = output::Exit {
+                node: Node(1),
+                program: "n1".to_owned(),
+                name: output::CrashName::of(&ending, "", ""),
+                is_memory_fault: ending.is_memory_fault(""),
+                ending,
+            };
+            let mut run = healthy();
+            run.incidents = vec![Incident::of_exit(circumstance, &exit, 1, String::new()); 3];
+            let record = record_of(&run);
+            let allowed: u64 = record.allowed_failures().values().sum();
+            assert_eq!(
+                (
+                    record.outcome,
+                    allowed == 3,
+                    record.unresolved_failures().is_empty()
+                ),
+                (
+                    expected,
+                    expected == RunOutcome::Valid,
+                    expected != RunOutcome::Unknown
+                ),
+                "{circumstance:?} {exit:?}"
+            );
+            assert!(exit.is_memory_fault || record.excused[0].excuse == kind);
+        }
+    }
+}
+
+#[test]
+fn an_excused_anomaly_or_crash_is_unresolved_unless_the_image_is_known_to_be_wrong() {
+    let unresolved = CASES
+        .iter()
+        .chain(DISK_CASES)
+        .chain(DOUBT_CASES)
+        .filter(|(_, failure, fact)| {
+            !record_of(&observe(&[*failure, *fact]))
+                .unresolved_failures()
+                .is_empty()
+        });
+    use ExcuseKind::*;
+    assert_eq!(
+        Vec::from_iter(unresolved.map(|case| case.0)),
+        [
+            MayBeFollower,
+            SameWhenHealthy,
+            NeverWorked,
+            LeaderReads,
+            PartlyRecovered,
+            OutsideDisk,
+            CommandInterrupted,
+            DaemonKilled,
+            SharedSlots,
+            OldMessages,
+            DoubtfulImage,
+            NotRepeated
+        ]
+    );
+}
+
+#[test]
+fn idempotence_needs_resends_and_some_after_a_restart() {
+    for (answered, has_restart, after_restart, is_valid) in [
+        (0, false, 0, false),
+        (1, false, 0, true),
+        (9, true, 0, false),
+        (9, true, 1, true),
+    ] {
+        let mut run = healthy();
+        run.resends = Some(ResendCounts {
+            answered,
+            after_restart,
+            has_restart,
+        });
+        assert_eq!(
+            record_of(&run).outcome == RunOutcome::Valid,
+            is_valid,
+            "{:?}",
+            run.resends
+        );
+    }
+}
+
 #[test]
 fn a_disk_error_is_a_harness_error_whatever_else_failed() {
     for (kind, failure, _) in CASES.iter().chain(DISK_CASES) {
@@ -258,13 +428,15 @@ fn a_disk_conflict_matters_only_for_a_failure_that_it_can_explain() {
 
 #[test]
 fn each_excuse_applies_and_keeps_the_kind_and_counterexample_of_its_failure() {
-    for &(kind, failure, fact) in CASES.iter().chain(DISK_CASES) {
+    for &(kind, failure, fact) in CASES.iter().chain(DISK_CASES).chain(DOUBT_CASES) {
         let record =
             |changes: &[Change]| verdict(changes).to_record(&observe(changes), "", Default::default());
         let (plain, excused) = (record(&[failure]), record(&[failure, fact]));
         let expected = match kind {
             ExcuseKind::SafetyOnly => RunOutcome::Valid,
-            ExcuseKind::FullDisk | ExcuseKind::DiskFailed => RunOutcome::HarnessFailed,
+            ExcuseKind::FullDisk | ExcuseKind::DiskFailed | ExcuseKind::NeedsReboot => {
+                RunOutcome::HarnessFailed
+            }
             _ => RunOutcome::Unknown,
         };
         assert_eq!(
@@ -278,10 +450,16 @@ fn each_excuse_applies_and_keeps_the_kind_and_counterexample_of_its_failure() {
     }
     for row in describe_rules()[0].lines().skip(2) {
         let name = row.split('`').nth(1).unwrap();
-        assert!(
-            CASES.iter().chain(DISK_CASES).any(|case| json!(case.0) == name),
-            "{name} has no case"
-        );
+        let kinds = CASES
+            .iter()
+            .chain(DISK_CASES)
+            .chain(DOUBT_CASES)
+            .map(|case| case.0);
+        // The runner's tests have these two.
+        let mut kinds = kinds
+            .chain(INCIDENT_CASES.map(|case| case.1))
+            .chain([ExcuseKind::AbsentKey, ExcuseKind::Follower]);
+        assert!(kinds.any(|kind| json!(kind) == name), "{name} has no case");
     }
 }
 

@@ -1,6 +1,6 @@
 //! Learns what the nodes of an external system serve, so that its recovery can be compared with that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use perjury_checker::{Function, Key, Operation, Outcome, Value};
 use perjury_nemesis::Node;
@@ -9,6 +9,8 @@ use perjury_workloads::Call;
 
 /// All nodes serve a request if each did this often in turn, with no error in between. Once is not enough: the leader moves.
 const ROUNDS: u32 = 3;
+
+const MAX_WRITTEN_KEYS: usize = 7;
 
 #[derive(Debug, Default)]
 pub(crate) struct Baseline {
@@ -23,6 +25,8 @@ pub(crate) struct Baseline {
     /// In the first moments: the keys that were written, each with the nodes that have served a read of it.
     early_keys: BTreeMap<Key, BTreeSet<Node>>,
     has_deletes: bool,
+    /// The keys on which each function last wrote.
+    written_keys: BTreeMap<String, VecDeque<Key>>,
     /// A final read that found data, and its node. Some nodes serve only keys that exist.
     pub(crate) served_read: Option<(Node, Call)>,
 }
@@ -72,10 +76,24 @@ impl Baseline {
         if operation.f != Function::Read {
             self.reads_lists |= !matches!(operation.f.name(), "write" | "cas" | "delete");
             self.read_keys.remove(key);
+            let keys = self
+                .written_keys
+                .entry(operation.f.name().to_owned())
+                .or_default();
+            if operation.completion.outcome == Outcome::Ok && !keys.contains(key) {
+                keys.push_front(key.clone());
+                keys.truncate(MAX_WRITTEN_KEYS);
+            }
         } else if operation.completion.outcome == Outcome::Ok {
             self.reads_lists |= matches!(operation.completion.value, Value::List(_));
             self.read_keys.insert(key.clone());
         }
+    }
+
+    /// A key on which a function has succeeded. It varies with `turn`, to reach every shard.
+    pub(crate) fn written_key(&self, f: &str, turn: u64) -> Option<Key> {
+        let keys = self.written_keys.get(f)?;
+        keys.get((turn as usize).checked_rem(keys.len())?).cloned()
     }
 
     /// Whether the result of a read is a single value, or one that was served before.

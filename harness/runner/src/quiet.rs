@@ -10,7 +10,7 @@ use perjury_workloads::is_write;
 use crate::availability::has_written;
 use crate::finished::FinishedTest;
 use crate::options::MS;
-use crate::step::Phase;
+use crate::step::{DRIVER_TIMEOUT, Phase};
 
 /// How long a cluster may take to accept a write after a fault, unless twice its declared failover time is longer.
 const GRACE_MS: u64 = 5_000;
@@ -66,11 +66,12 @@ impl FinishedTest {
         Some(quiet)
     }
 
-    /// Whether it may be an abort, a refusal that the user's own operation can get, or a dequeue that waited for a message.
+    /// Whether it may be an abort, a refusal of the user's own operation, a silent driver, or a dequeue that waited for a message.
     fn may_be_legal_failure(&self, operation: &Operation) -> bool {
         let may_be_refused =
             self.test.has_own_operations || matches!(operation.f, Function::Txn | Function::Other(_));
         operation.completion.outcome == Outcome::Fail && may_be_refused
+            || operation.completion.error.as_deref() == Some(DRIVER_TIMEOUT)
             || self.test.reads_may_block && operation.f.name() == "dequeue"
     }
 }

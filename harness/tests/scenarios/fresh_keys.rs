@@ -26,8 +26,10 @@ const FIRST_FLUSH: &str = r#"if len(self.values) == 8 and not hasattr(self, "flu
             self.flushed, self.values = True, {}
         $0"#;
 
+const CRASHES: &str = "if key[:1] != 'k' and body: __import__('os')._exit(3)\n        $0";
+
 #[rustfmt::skip]
-pub fn rows() -> [Row; 8] {
+pub fn rows() -> [Row; 11] {
     let row = |name: &str, expected, arguments: &str| {
         Row::new(&format!("fresh-keys::{name}"), expected, 4, &format!("{STORE} {arguments}")).nemesis("none").needs(Python)
     };
@@ -43,29 +45,36 @@ pub fn rows() -> [Row; 8] {
         fixed("ignores-others", "if key[:1] != 'k' and body: kind = 'health'\n        $0"),
         fixed("maps-others", "if key[:1] != 'k': key = 'k0'\n        $0"),
         fixed("rejects-others", "if key[:1] != 'k' and body: return self.send_error(400)\n        $0"),
-        fixed("crashes", "if key[:1] != 'k' and body: __import__('os')._exit(3)\n        $0"),
+        row("declared", VALID, "").edits("store.toml", r"\[node\]", "$0\nfixed_keys = true").edits("store.py", r#"if kind == "health""#, CRASHES).prints("No violations found[^\n]*\n  ✓"),
+        row("required", Invalid("^node crashed"), "--fresh-keys on").edits("store.py", r#"if kind == "health""#, CRASHES),
+        row("auto", VALID, "--keys 3 --fresh-keys auto").edits("store.py", r#"if kind == "health""#, CRASHES).prints("(?s)Allowed \\d+ times: node crashed.*--fresh-keys auto"),
+        fixed("crashes", CRASHES),
     ]
 }
 
 pub fn trials() -> [Trial; 3] {
     [
         scenario("fresh-keys::late-crash", &[Python], |sandbox| {
-            late_failure(sandbox, "__import__('os')._exit(3)")
+            late_failure(sandbox, "__import__('os')._exit(3)", "n1 crashed unexpectedly")
         }),
         scenario("fresh-keys::late-hang", &[Python], |sandbox| {
-            late_failure(sandbox, "threading.Event().wait()")
+            late_failure(
+                sandbox,
+                "threading.Event().wait()",
+                "failed the trial of fresh keys",
+            )
         }),
         scenario("fresh-keys::replay", &[Python], replay),
     ]
 }
 
-fn late_failure(sandbox: &Sandbox, statement: &str) -> Result<(), Failed> {
-    // The trial reads its keys after it has written them all.
+fn late_failure(sandbox: &Sandbox, statement: &str, pattern: &str) -> Result<(), Failed> {
+    // The store acknowledges the writes, so its keys are not fixed.
     let code = format!("if key[:3] == 'new' and not body: {statement}\n        $0");
     sandbox.edit("store.py", r#"if kind == "health""#, &code)?;
     sandbox
-        .perjury(&format!("test {STORE} -t 2s"))?
-        .expect(2, &["failed the trial of fresh keys"])
+        .perjury(&format!("test {STORE} -t 2s --recovery-limit 3s"))?
+        .expect(1, &[pattern])
 }
 
 /// A replay has fresh keys only if its record says so, which those of earlier versions do not.

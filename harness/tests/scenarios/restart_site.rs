@@ -21,6 +21,9 @@ start = """python3 {{ shared }}/store.py {{ http.listen.host }} {{ http.listen.p
 [fault.temporary]
 do = "sh -c 'touch {{ shared }}/x; rm {{ shared }}/x'"
 
+[fault.edit]
+do = "sh -c 'date >> {{ folder }}/notes.txt'"
+
 [fault.failing]
 do = "false"
 
@@ -97,8 +100,9 @@ pub fn trials() -> Vec<Trial> {
             "",
             "-n temporary --set mode=lazy ",
             2,
-            "changed:\\s+shared",
+            "changed.\\s+shared",
         ),
+        ("unrelated-edit", LOG, "", "-n edit --set mode=lazy", 1, "lost"),
         ("failing-fault", LOG, "", "-n failing", 2, "never\\s+succeeded"),
         ("daemon", LOG, "sleep 600 &", "-n none", 2, "`sh`\\s+left"),
         ("full-disk", LOG, "", "-n disk-full", 254, "cannot be combined"),
@@ -175,7 +179,7 @@ fn with_other_features() -> [Trial; 4] {
             "hunt --crash-states --runs 1 -n temporary",
             "lazy",
             2,
-            "unconfirmed",
+            "(?s)unresolved: set: lost write.*saved in",
             "",
         ),
     ];
@@ -185,7 +189,7 @@ fn with_other_features() -> [Trial; 4] {
             &[Fuse, Python],
             move |sandbox| {
                 write_store(sandbox, LOG, "")?;
-                sandbox.edit("site.toml", r"(?s)\[fault.failing.*backup.", "")?;
+                sandbox.edit("site.toml", r"(?s)\[fault.edit.*backup.", "")?;
                 sandbox.edit("site.toml", r"\[fault.temporary", &format!("{lines}\n$0"))?;
                 let faults = if command.contains(" -n ") { "" } else { "-n none" };
                 sandbox
@@ -245,7 +249,7 @@ fn interrupted_confirmation(sandbox: &Sandbox) -> Result<(), Failed> {
         .signal_when(&arguments, Signal::SIGINT, || {
             sandbox.log().contains("confirming a failure")
         })?
-        .expect(130, &[r"because\s+the\s+test\s+was\s+interrupted"])
+        .expect(130, &[r"test\s+was\s+interrupted,\s+which\s+may\s+explain"])
 }
 
 pub fn write_store(sandbox: &Sandbox, extra: &str, init: &str) -> io::Result<()> {

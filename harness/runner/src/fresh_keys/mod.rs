@@ -28,8 +28,6 @@ const ENOUGH_MISSING: usize = 20;
 /// How many keys that were found at one node are read at the others too, which may have lost them.
 const MAX_REREAD_KEYS: usize = 500;
 
-const MAX_EXISTING: usize = 7;
-
 /// The fresh keys of a run.
 pub(crate) struct FreshKeys {
     rng: ChaCha8Rng,
@@ -43,8 +41,8 @@ pub(crate) struct FreshKeys {
     newest: Option<Key>,
     /// The workload's own keys that were not read since their last write.
     just_written: BTreeSet<Key>,
-    /// The workload's own keys that were written last.
-    existing: VecDeque<Key>,
+    /// One of the workload's own keys that exists.
+    existing: Option<Key>,
     last_fault_ns: Option<u64>,
     /// The nodes that have served a final read, each with its position in `first_reads`.
     readers: BTreeMap<Node, usize>,
@@ -77,7 +75,7 @@ impl FreshKeys {
             unread: VecDeque::new(),
             newest: None,
             just_written: BTreeSet::new(),
-            existing: VecDeque::new(),
+            existing: None,
             last_fault_ns: None,
             readers: BTreeMap::new(),
             first_reads: Vec::new(),
@@ -152,10 +150,7 @@ impl FreshKeys {
                 self.rejections.extend(error.map(|error| (key.clone(), error)));
                 self.written.push_back(key.clone());
             }
-            (None, Outcome::Ok) if !self.existing.contains(key) => {
-                self.existing.push_front(key.clone());
-                self.existing.truncate(MAX_EXISTING);
-            }
+            (None, Outcome::Ok) => self.existing = Some(key.clone()),
             (None, _) => {}
         }
     }
@@ -230,10 +225,8 @@ impl FreshKeys {
         *failures >= 2 * u32::from(nodes)
     }
 
-    /// A key that can be written even if fresh keys have filled the store. It varies with `turn`, to reach every shard.
-    pub(crate) fn existing_key(&self, turn: u64) -> Option<Key> {
-        self.existing
-            .get((turn as usize).checked_rem(self.existing.len())?)
-            .cloned()
+    /// A key that can be written even if fresh keys have filled the store.
+    pub(crate) fn existing_key(&self) -> Option<Key> {
+        self.existing.clone()
     }
 }

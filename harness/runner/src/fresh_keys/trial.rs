@@ -182,7 +182,7 @@ impl Trial {
         })
     }
 
-    /// Only a crash at the first keys may be due to fixed keys, and only a node that runs again can show that.
+    /// Only a crash at the writes of the pair may be due to fixed keys, and only a node that runs again can show that.
     pub(crate) fn on_crash(&mut self, now_ns: u64, node: Node, reason: String, is_restarted: bool) {
         let is_again = !self.crashes.is_empty() && self.control.is_empty();
         self.crashes.push((node, now_ns, reason));
@@ -190,7 +190,7 @@ impl Trial {
         let obstacle = self.obstacle(now_ns);
         obstacle.has_crashed = true;
         let is_confirmed = is_again && obstacle.works_since_ns.is_some();
-        if self.takes_keys || !is_restarted {
+        if self.takes_keys || !is_restarted || matches!(self.steps.front(), Some(Step::Read(_))) {
             self.conclusion = Some(Conclusion::TakesKeys);
         } else if is_confirmed {
             self.conclusion = Some(Conclusion::FixedKeys(format!("{node} crashes at a fresh key")));
@@ -309,7 +309,7 @@ impl Trial {
         match self.steps.front() {
             _ if !is_confirmed && is_due => self.begin_control(now_ns),
             _ if !is_confirmed => {}
-            _ if !takes_keys => self.conclusion = Some(Conclusion::FixedKeys(problem)),
+            Some(Step::Write(_)) if !takes_keys => self.conclusion = Some(Conclusion::FixedKeys(problem)),
             // It still has to return the keys that it has accepted.
             Some(&Step::Write(index)) if !was_unavailable => {
                 (self.full, self.obstacle) = (Some(problem), None);

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use perjury_checker::Outcome;
 use perjury_checker::history::PRECONDITION_FAILED;
+use perjury_checker::{Function, Outcome, Value};
 use perjury_nemesis::Node;
 use perjury_verdict::Failure;
 use perjury_verdict::requests::{Ending, Exchange, Stage};
@@ -206,7 +206,21 @@ impl Runner {
         }
         let mut calls = std::iter::repeat_with(|| self.generate(client)).take(CANDIDATES);
         let call = calls.find(|call| function_of(call) == f)?;
-        Some(self.with_writable_key(call))
+        // The workload does not learn the results, so it drifts towards requests that the store may never have served.
+        let mut call = self.with_writable_key(call);
+        if let Some(key) = self
+            .baseline
+            .written_key(f, self.next_attempt)
+            .filter(|_| INDEPENDENT.contains(&f))
+        {
+            call.key = key;
+        }
+        if let (Function::Cas, Value::List(pair)) = (&call.f, &call.value)
+            && let [Value::Nil, new] = &pair[..]
+        {
+            call.value = vec![new.clone(), new.clone()].into();
+        }
+        Some(call)
     }
 
     fn end_comparison(&mut self, out: &mut Vec<Action>) {

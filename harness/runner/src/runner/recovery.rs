@@ -300,11 +300,7 @@ impl Runner {
             // An indeterminate acquire may hold one of the workload's locks forever.
             call.key = format!("{PROBE_KEY}{}", self.next_attempt).into();
         }
-        if let Some(key) = self
-            .fresh_keys
-            .as_ref()
-            .and_then(|keys| keys.existing_key(self.next_attempt))
-        {
+        if let Some(key) = self.fresh_keys.as_ref().and_then(FreshKeys::existing_key) {
             call.key = key;
         }
         call

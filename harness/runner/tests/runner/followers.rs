@@ -174,7 +174,7 @@ fn a_stall_of_the_control_node_extends_the_deadline() {
             stall_ms,
             ..Scenario::default()
         };
-        let finished = scenario.run(|now_ms, _| (HEALED_MS..END_MS + 8_000).contains(&now_ms).then(rejected));
+        let finished = scenario.run(|now_ms, _| (END_MS..END_MS + 8_000).contains(&now_ms).then(rejected));
         verdict_of(&finished).exit_code
     };
     assert_eq!(

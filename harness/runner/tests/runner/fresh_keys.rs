@@ -168,7 +168,8 @@ fn an_acknowledged_key_that_cannot_be_read_is_a_violation() {
     let finished = run(1, |_, attempt, data| {
         (is_trial(attempt) && !attempt.call.writes() && data.len() > 16).then(|| unknown("500 bad checksum"))
     });
-    assert_eq!((exit_code(&finished), finished.fixed_keys), (1, None));
+    let summary = finished.summarize(&Default::default());
+    assert_eq!((summary.exit_code, finished.fixed_keys), (1, None), "{summary:?}");
 }
 
 #[test]
@@ -197,4 +198,24 @@ fn a_store_with_few_slots_is_unknown_and_keeps_its_counterexample() {
             .as_ref()
             .is_some_and(|finding| !finding.witnesses.is_empty())
     );
+}
+
+#[test]
+fn a_write_is_lost_only_if_every_node_misses_it() {
+    for (last_node, is_lost) in [(2, false), (3, true)] {
+        let finished = run(1, |now_ms, attempt, _| {
+            (now_ms > END_MS && !attempt.call.writes() && attempt.node.0 <= last_node).then(success)
+        });
+        let record = finished
+            .summarize(&Default::default())
+            .to_record(&finished, "", Default::default());
+        let kinds = Vec::from_iter(record.failures().into_iter().map(|failure| failure.kind));
+        assert_eq!(
+            kinds.contains(&"linearizability: lost write".to_owned()),
+            is_lost,
+            "{kinds:?}"
+        );
+        // Regression files and stored runs may have the earlier kind.
+        assert!(record.has_failure("linearizability: stale read"));
+    }
 }

@@ -1,5 +1,6 @@
 //! The runner against environments in virtual time.
 
+mod comparison;
 mod convergence;
 mod durable;
 mod external;

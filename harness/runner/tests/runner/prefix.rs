@@ -75,8 +75,16 @@ fn a_hole_fails_and_so_does_a_loss_in_a_kill() {
         );
 
         let mut image = prefix.clone();
+        let written = recording
+            .history
+            .operations
+            .iter()
+            .filter(|one| one.completion.outcome == perjury_checker::Outcome::Ok);
+        let fresh = written
+            .filter_map(|one| one.key.as_deref())
+            .find(|key| key.starts_with("new"));
         let is_lost = |key: &str| match workload {
-            "register" | "cas" | "delete" => key == "new0",
+            "register" | "cas" | "delete" => Some(key) == fresh,
             _ => key == "k0",
         };
         image

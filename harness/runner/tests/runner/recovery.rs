@@ -72,11 +72,20 @@ fn follower_has_recovered_only_if_its_rejection_matches_a_healthy_follower() {
         &run(unknown("connect timed out"), false),
         GapKind::RecoveryNotShown,
     );
+    // Neither `ready` nor a `fail` rule explains another error.
+    assert_only_gap(
+        &run(unknown("HTTP 500 log is corrupt"), true),
+        GapKind::RecoveryNotShown,
+    );
+    assert_only_gap(
+        &run(unknown("HTTP 421 log is corrupt"), true),
+        GapKind::RecoveryNotShown,
+    );
+    assert_only_gap(&run(rejected(), false), GapKind::RecoveryNotShown);
     for finished in [
         run(unknown("HTTP 421 ask again after the election timeout"), false),
         run(unknown("HTTP 421 ask 127.0.0.2:81"), false),
-        run(rejected(), false),
-        run(unknown("HTTP 503"), true),
+        run(unknown("HTTP 421 ask 127.0.0.2:81"), true),
     ] {
         assert!(
             verdict_of(&finished).failures.is_empty() && verdict_of(&finished).coverage.missing.is_empty(),

@@ -73,7 +73,10 @@ impl Site {
             let gaps = faults::never_injected(&self.system_file, &finished.faults);
             finished.coverage.add_gaps(gaps);
         }
-        self.omitted.append(&mut outside.omitted);
+        // A recovery creates its logs again, which changes their folder.
+        let omitted = std::mem::take(&mut outside.omitted).into_iter();
+        self.omitted
+            .extend(omitted.filter(|path| self.images.is_none() || !path.is_dir()));
         self.outside_reads.watch(std::mem::take(&mut outside.suspects));
         Some(
             self.collect(outside, began, start_ns)

@@ -534,7 +534,8 @@ impl Programs {
                 if *left == 1 { "" } else { "es" }
             );
         }
-        if mentions_taken_address(&last) {
+        // A later start has the ports that worked before.
+        if program.starts == 1 && mentions_taken_address(&last) {
             let ports: Vec<&str> = program.process.ports.keys().map(String::as_str).collect();
             let port = ports.first().copied().unwrap_or("http");
             text += &format!(

@@ -415,6 +415,64 @@ mod tests {
     }
 
     #[test]
+    fn a_restart_is_followed_by_resends_that_change_no_result() {
+        for (phase, may_lose_writes, expected) in [
+            (Phase::Main, false, &["ok", "info"][..]),
+            (Phase::Main, true, &["info"]),
+            (Phase::Recover, false, &["ok"]),
+            (Phase::Final, false, &[]),
+        ] {
+            let (mut resends, now) = (Resends::new(1, false, may_lose_writes), Instant::now());
+            resends.phase = Phase::Main;
+            for (id, name) in (1..).zip(["ok", "info", "fail"]) {
+                let request_id = Some(name.to_owned());
+                resends.begin(
+                    Request {
+                        id,
+                        request_id,
+                        ..Request::default()
+                    },
+                    now,
+                );
+                let error = |wanted| (name == wanted).then(String::new);
+                let response = Response {
+                    id,
+                    ok: name == "ok",
+                    info: error("info"),
+                    fail: error("fail"),
+                    ..Response::default()
+                };
+                assert!(resends.on_response(response, now).is_some());
+            }
+            resends.on_restart(Some(Node(2)));
+            resends.phase = phase;
+            assert!(resends.take_late("n1", now).is_empty());
+            let late = resends.take_late("n2", now);
+            assert_eq!(
+                Vec::from_iter(late.iter().filter_map(|one| one.request_id.as_deref())),
+                expected
+            );
+            for Request { id, .. } in late {
+                assert_eq!(
+                    resends.on_response(
+                        Response {
+                            id,
+                            ok: true,
+                            ..Response::default()
+                        },
+                        now
+                    ),
+                    None
+                );
+            }
+            assert_eq!(
+                resends.counts.map(|counts| counts.after_restart),
+                Some(expected.len() as u64)
+            );
+        }
+    }
+
+    #[test]
     fn an_operation_has_one_result_and_fails_only_if_every_attempt_does() {
         for keeps_sessions in [false, true] {
             let runs = Vec::from_iter((0..1_000).map(|seed| simulate(seed, keeps_sessions)));

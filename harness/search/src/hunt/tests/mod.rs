@@ -279,6 +279,45 @@ fn old_baseline_with_a_signal_does_not_cover_an_exit_code() {
 }
 
 #[test]
+fn only_an_old_baseline_takes_a_lost_write_for_a_stale_read() {
+    let lost = NamedFailure::new("linearizability: lost write".to_owned(), String::new());
+    let stale = "linearizability: stale read";
+    for (version, covers) in [(0, true), (1, true), (KINDS_VERSION, false)] {
+        let baseline = Baseline::new(baseline(version, stale, ""), "kv.toml").unwrap();
+        assert_eq!(
+            (baseline.contains(&lost), baseline.warning().is_some()),
+            (covers, covers)
+        );
+    }
+    assert!(!file_with(&[stale]).hunt.is_known(&lost));
+}
+
+#[test]
+fn an_unresolved_crash_is_kept_and_fails_the_hunt_unless_it_is_known() {
+    let crash = &crashes(&["panic"])["system_failures"][0];
+    let excused =
+        |flag: &str| json!([{"excuse": "not-repeated", "reason": "once", "failure": crash, flag: true}]);
+    let unresolved = json!({"outcome": "unknown", "excused": excused("is_unresolved")});
+    let (record, text, _) = hunt(&[], 1, &[json!({}), unresolved.clone(), json!({})]);
+    assert_eq!(record.exit_code, exit::UNKNOWN);
+    assert!(
+        record.excused[0].folder.is_some() && text.contains("unresolved: node crashed: panic"),
+        "{text}"
+    );
+    assert_eq!(
+        hunt(&["/panic/"], 1, &[json!({}), unresolved]).0.exit_code,
+        exit::VALID
+    );
+
+    let allowed = json!({"excused": excused("is_allowed")});
+    let (record, text, _) = hunt(&[], 1, &[allowed.clone(), allowed]);
+    assert!(
+        record.exit_code == exit::VALID && text.contains("allowed 2 times: node crashed: panic"),
+        "{text}"
+    );
+}
+
+#[test]
 fn the_baseline_of_another_system_is_rejected() {
     assert!(Baseline::new(baseline(0, "outage", ""), "etcd").is_err());
 }
