@@ -25,6 +25,8 @@ const MIN_CLAUSE_CHARS: usize = 24;
 /// The maximum length of a fault in a headline; enough for a seven-node partition with a different view per node.
 const MAX_FAULT_CHARS: usize = 220;
 
+const MAX_ALLOWED_KINDS: usize = 12;
+
 /// The status badge of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Badge {
@@ -146,7 +148,7 @@ impl Headline {
 }
 
 /// One sentence for each kind of failure that was allowed.
-pub(crate) fn describe_allowed(counts: &BTreeMap<String, u64>) -> Vec<String> {
+pub fn describe_allowed(counts: &BTreeMap<String, u64>) -> Vec<String> {
     let describe = |(what, count): (&String, &u64)| {
         format!(
             "Allowed {}: {}.",
@@ -154,7 +156,14 @@ pub(crate) fn describe_allowed(counts: &BTreeMap<String, u64>) -> Vec<String> {
             words::sanitize(what, MAX_HEADLINE_CHARS)
         )
     };
-    counts.iter().map(describe).collect()
+    let rest: u64 = counts.values().skip(MAX_ALLOWED_KINDS).sum();
+    let rest = (rest > 0).then(|| format!("Allowed {}: other failures.", words::plural(rest, "time")));
+    counts
+        .iter()
+        .take(MAX_ALLOWED_KINDS)
+        .map(describe)
+        .chain(rest)
+        .collect()
 }
 
 impl Evidence {

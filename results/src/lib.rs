@@ -54,6 +54,7 @@ pub use error::StoreError;
 pub use evidence::Evidence;
 pub use folder::{RunFolder, RunState};
 pub use gossip::{BeliefRecord, GossipRecord, SpreadRecord};
+pub use headline::describe_allowed;
 pub use history::{ReadHistory, read_history};
 pub use invariant_violation::invariant_finding;
 pub use jiff::Timestamp;

@@ -104,13 +104,16 @@ impl VerdictRecord {
         let mut counts = BTreeMap::new();
         for excused in self.excused.iter().filter(|one| one.is_allowed) {
             for failure in self.name_excused(excused) {
-                let line = match excused.failure.as_ref().and_then(|one| one.kind) {
-                    // The kinds of missed deadlines say too little.
-                    Some(SystemFailureKind::Crash) | None => {
-                        first_line(&format!("{}; {}", failure.kind, excused.reason))
-                    }
-                    Some(_) => excused.reason.clone(),
+                let is_request = excused
+                    .failure
+                    .as_ref()
+                    .is_some_and(|one| one.kind == Some(SystemFailureKind::Other));
+                let what = if is_request {
+                    failure.description
+                } else {
+                    failure.kind
                 };
+                let line = first_line(&format!("{what}; {}", excused.reason));
                 *counts.entry(line).or_default() += 1;
             }
         }

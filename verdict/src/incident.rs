@@ -8,7 +8,7 @@ use crate::checked::{Checked, anomalies_of};
 use crate::failure::{Failure, record_failure};
 use crate::failure_kinds::{describe, name_failure};
 use crate::output::Exit;
-use crate::record::{ExcuseKind, Excused, SystemFailure, VerdictRecord};
+use crate::record::{ExcuseKind, Excused, SystemFailure, SystemFailureKind, VerdictRecord};
 
 /// A failure that did not end the test. It counts like any other, unless a rule covers its circumstance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,8 +41,10 @@ pub enum Circumstance {
     FixedKeys,
     /// At the final read of a key whose write was not acknowledged, with an error that the store gives for absent keys.
     AbsentKey,
-    /// At a node that rejected every request from the start, while another one served.
+    /// At a node that counts as a follower, although its rejection is a server error or has new words.
     Follower,
+    /// At the writes of fresh keys, after the store had accepted many, while it served other keys.
+    FullStore,
     /// When the node was started on an image without its peers.
     StartedAlone,
     /// In a restart on an image that the machine disturbed, and that was repeated.
@@ -52,9 +54,17 @@ pub enum Circumstance {
 }
 
 impl Incident {
-    /// A failure other than a crash.
-    pub fn new(circumstance: Circumstance, failure: &Failure) -> Self {
-        Self::of_record(circumstance, record_failure(failure, None))
+    /// Requests that failed, with a line that describes them.
+    pub fn of_request(circumstance: Circumstance, description: String) -> Self {
+        let failure = SystemFailure {
+            at: 0,
+            node: None,
+            reason: description,
+            kind: Some(SystemFailureKind::Other),
+            signature: None,
+            former_signature: None,
+        };
+        Self::of_record(circumstance, failure)
     }
 
     /// An exit, with its time and description.

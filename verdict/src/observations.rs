@@ -138,12 +138,14 @@ pub struct TestFacts {
 /// The operations of the main phase that met no fault. Aborts, and failures at other nodes than one that served, are left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuietOperations {
-    /// How many succeeded.
-    pub succeeded: u64,
-    /// How many failed or were indeterminate.
-    pub failed: u64,
-    /// The error of the last of those.
+    /// How many succeeded, and how many did not.
+    pub all: (u64, u64),
+    /// The same without the time from each heal to the first successful write.
+    pub settled: (u64, u64),
+    /// The error of the last one that failed.
     pub error: String,
+    /// The functions that had succeeded, and then kept failing to the end while others succeeded.
+    pub stopped: BTreeSet<String>,
 }
 
 /// The evidence that operations are idempotent.

@@ -312,6 +312,7 @@ pub enum ExcuseKind {
     MayCrash,
     FixedKeys,
     AbsentKey,
+    FullStore,
     Follower,
     StartedAlone,
     DisturbedRestart,

@@ -201,7 +201,7 @@ impl Exchange {
     }
 
     /// Whether it is a rejection that differs from `other` at most in its message.
-    fn has_form_of(&self, other: &Exchange) -> bool {
+    pub fn has_form_of(&self, other: &Exchange) -> bool {
         self.may_be_rejection()
             && (self.ending, self.contact, self.status()) == (other.ending, other.contact, other.status())
             && (self.has_response() || self.is_as_fast_as(other))
@@ -227,6 +227,9 @@ pub struct Requests {
     pub early_rejections: Vec<Exchange>,
     /// The final reads that last failed at a node, and not as at a healthy follower, each with the time of its first failure.
     pub failing_reads: BTreeMap<Node, BTreeMap<String, u64>>,
+    /// The nodes that kept responding to writes at the end with a server error that no healthy follower gave, with that error.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub failing_writes: BTreeMap<Node, String>,
     /// By function and node: how many requests were served before any fault, and how many there were.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub before_faults: BTreeMap<String, BTreeMap<Node, (u64, u64)>>,
@@ -369,8 +372,10 @@ impl Requests {
         };
         let is_familiar = self.of(Stage::Healthy).any(|healthy| probe.repeats(healthy));
         if probe.has_response() {
-            return is_familiar
-                || (passed_ready_check || probe.ending == Ending::Fail) && self.may_name_new_leader(probe);
+            // The file's own rule says that both are rejections.
+            let is_declared = probe.ending == Ending::Fail
+                && self.of(Stage::Healthy).any(|healthy| probe.has_form_of(healthy));
+            return is_familiar || is_declared || passed_ready_check && self.may_name_new_leader(probe);
         }
         let successes = self.exchanges.iter().filter(|one| one.ending == Ending::Ok);
         let is_quick = successes

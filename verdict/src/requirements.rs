@@ -23,7 +23,7 @@ pub(crate) struct Requirement {
     pub missing: fn(&Observations) -> Vec<String>,
 }
 
-pub(crate) static REQUIREMENTS: [Requirement; 9] = [
+pub(crate) static REQUIREMENTS: [Requirement; 10] = [
     Requirement {
         needs: "At most about a tenth of a function's responses are unreadable, and none because of a mistake in the system file.",
         gap: GapKind::UnreadableResponses,
@@ -124,20 +124,52 @@ pub(crate) static REQUIREMENTS: [Requirement; 9] = [
         },
     },
     Requirement {
-        needs: "Most operations succeeded while no fault was active, not counting aborts and the rejections of followers.",
+        needs: "No function, and no follower's writes, ended with a series of new server errors.",
+        gap: GapKind::LastingErrors,
+        needs_complete_run: true,
+        missing: |run| {
+            let requests = &run.requests;
+            let stopped = run
+                .quiet_operations
+                .iter()
+                .flat_map(|quiet| &quiet.stopped)
+                .filter_map(|f| {
+                    let own = requests.exchanges.iter().filter(|one| one.f.as_ref() == Some(f));
+                    let last = own
+                        .max_by_key(|one| one.last_at)
+                        .filter(|one| one.is_server_error())?;
+                    Some(format!(
+                        "{f} stopped succeeding, although other operations went on: {}",
+                        last.error
+                    ))
+                });
+            let followers = requests.failing_writes.iter();
+            stopped
+                .chain(followers.map(|(node, error)| format!("writes kept failing at {node}: {error}")))
+                .collect()
+        },
+    },
+    Requirement {
+        needs: "Most operations succeeded while no fault was active, not counting aborts, rejections by followers, and the time to recover. With that time, a quarter did.",
         gap: GapKind::MostlyFailing,
         needs_complete_run: false,
         missing: |run| {
-            let quiet = run.quiet_operations.iter();
-            let bad = quiet.filter(|quiet| quiet.failed >= MIN_FAILURES && quiet.failed > quiet.succeeded);
-            bad.map(|quiet| {
-                let (failed, all) = (count(quiet.failed), count(quiet.failed + quiet.succeeded));
+            let Some(quiet) = &run.quiet_operations else {
+                return Vec::new();
+            };
+            let is_bad = |(succeeded, failed): (u64, u64), factor| {
+                failed >= MIN_FAILURES && failed > factor * succeeded
+            };
+            let counts = [(quiet.all, 3), (quiet.settled, 1)]
+                .into_iter()
+                .find(|(counts, factor)| is_bad(*counts, *factor));
+            Vec::from_iter(counts.map(|((succeeded, failed), _)| {
+                let (failed, all) = (count(failed), count(failed + succeeded));
                 format!(
                     "{failed} of {all} operations failed while no fault was active: {}",
                     quiet.error
                 )
-            })
-            .collect()
+            }))
         },
     },
     Requirement {

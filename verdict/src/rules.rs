@@ -70,7 +70,7 @@ const ANY_FAILURE: &[Class] = &[
 ];
 
 /// The rules for incidents. The first that applies is used.
-static INCIDENT_EXCUSES: [Excuse; 8] = [
+static INCIDENT_EXCUSES: [Excuse; 9] = [
     Excuse {
         kind: ExcuseKind::LostStore,
         covers: &[Crash],
@@ -109,27 +109,29 @@ static INCIDENT_EXCUSES: [Excuse; 8] = [
     },
     Excuse {
         kind: ExcuseKind::AbsentKey,
-        covers: &[FinalReads],
-        when: "The write of a fresh key was not acknowledged, and its reads got that write's rejection, or one of the healthy cluster.",
+        covers: &[Request],
+        when: "The write of a fresh key was not acknowledged, and its final reads got that write's rejection, or one of the healthy cluster.",
         effect: Effect::Allowed,
         applies: |it| {
             reason(
                 it.happened(Circumstance::AbsentKey),
-                "the final read of a key that need not exist got a rejection that the store gave earlier",
+                "the key need not exist, and that rejection is not new",
             )
         },
     },
     Excuse {
-        kind: ExcuseKind::Follower,
-        covers: &[NotReady],
-        when: "A node gave only server errors, from before the first fault to the end, while another one served. Some followers do that.",
+        kind: ExcuseKind::FullStore,
+        covers: &[Request],
+        when: "The store stopped accepting fresh keys, but not other writes.",
         effect: Effect::Allowed,
-        applies: |it| {
-            reason(
-                it.happened(Circumstance::Follower),
-                "a node gave only server errors, and counts as a follower",
-            )
-        },
+        applies: |it| reason(it.happened(Circumstance::FullStore), "the store may be full"),
+    },
+    Excuse {
+        kind: ExcuseKind::Follower,
+        covers: &[Request],
+        when: "A follower gave a server error as it did before the faults, or a rejection that differs from a healthy one only in its message.",
+        effect: Effect::Allowed,
+        applies: |it| reason(it.happened(Circumstance::Follower), "it counts as a follower"),
     },
     Excuse {
         kind: ExcuseKind::StartedAlone,
@@ -317,8 +319,8 @@ static EXCUSES: [Excuse; 28] = [
         applies: |it| {
             reason(
                 it.run.requests.may_be_follower(it.node?),
-                "that may be a rejection, but no healthy follower gave it. If it only names a new leader, add `ready` under \
-                 [node] or `fail` under [client]; a driver should set `responded`",
+                "that may be a rejection, but no healthy follower gave it. If it is normal, let `fail` under [client] match both; \
+                 a driver should set `responded`",
             )
         },
     },

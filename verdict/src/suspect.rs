@@ -29,6 +29,7 @@ pub(crate) enum Class {
     FinalReads,
     LastWrite,
     Degraded,
+    Request,
     Outage,
     Divergence,
     HarnessTimeout,
@@ -57,6 +58,7 @@ impl Class {
             Class::FinalReads => "final reads",
             Class::LastWrite => "last write",
             Class::Degraded => "degraded",
+            Class::Request => "request",
             Class::Outage => "outage",
             Class::Divergence => "divergence",
             Class::HarnessTimeout => "harness timeout",
@@ -94,7 +96,7 @@ impl<'a> Suspect<'a> {
         ) {
             (Some(finding), _) => Class::of_finding(finding, &incident.anomalies),
             (_, Some(SystemFailureKind::Crash)) => Class::Crash,
-            (_, Some(SystemFailureKind::FinalReadsFailed)) => Class::FinalReads,
+            (_, Some(SystemFailureKind::Other)) => Class::Request,
             _ => Class::NotReady,
         };
         Suspect {

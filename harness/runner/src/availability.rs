@@ -42,7 +42,6 @@ impl FinishedTest {
         let from = first_write.map_or(from, |write| write.invoked.time.min(from));
         let faults = self.fault_periods();
         let periods = Vec::from_iter(faults.iter().map(|(period, _)| period.clone()));
-        let quiet_operations = self.count_quiet_operations(&periods);
         let connected = connected_periods(&faults, &self.cluster.roles, from..until);
         let mut attempts = self.write_attempts(&faults);
         let mut missed = self.availability.missed_failovers.clone();
@@ -59,7 +58,7 @@ impl FinishedTest {
             self.availability.missed_failovers,
             self.availability.longest_outage,
         ) = (missed, longest);
-        self.quiet_operations = quiet_operations;
+        self.count_quiet_operations(&periods);
 
         let Some(limit_ms) = self.cluster.max_outage_ms else {
             return;

@@ -85,7 +85,6 @@ pub(crate) struct ClusterFacts {
     /// The nodes of each role. A majority of each is needed.
     pub roles: Vec<Vec<Node>>,
     pub failover_ms: u64,
-    pub declared_failover_ms: Option<u64>,
     /// Whether the run continues another one.
     pub is_resumed: bool,
     pub max_outage_ms: Option<u64>,

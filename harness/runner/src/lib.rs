@@ -32,6 +32,7 @@ mod quiet;
 mod rate_limiter;
 mod record;
 mod runner;
+mod series;
 pub mod step;
 mod timers;
 mod traffic;

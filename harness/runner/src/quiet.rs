@@ -4,74 +4,123 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use perjury_checker::{Function, Operation, Outcome};
-use perjury_verdict::QuietOperations;
+use perjury_verdict::{Circumstance, Incident, QuietOperations};
 use perjury_workloads::is_write;
 
 use crate::availability::has_written;
 use crate::finished::FinishedTest;
+use crate::fresh_keys::is_fresh;
 use crate::options::MS;
 use crate::step::{DRIVER_TIMEOUT, Phase};
 
-/// How long a cluster may take to accept a write after a fault, unless twice its declared failover time is longer.
-const GRACE_MS: u64 = 5_000;
-
 /// In each such interval, only the node that served most counts. The others may be followers.
 const INTERVAL_NS: u64 = 1_000 * MS;
+
+/// A kind of operation has stopped working after this many failures in a row, if as many other writes succeeded meanwhile.
+const MIN_STREAK: usize = 10;
 
 fn ended(operation: &Operation) -> u64 {
     operation.completion.at.unwrap_or(operation.invoked).time
 }
 
+fn is_served(operation: &Operation) -> bool {
+    operation.completion.outcome == Outcome::Ok || operation.precondition_failed()
+}
+
+fn overlaps(operation: &Operation, times: &[Range<u64>]) -> bool {
+    times
+        .iter()
+        .any(|time| time.start <= ended(operation) && operation.invoked.time < time.end)
+}
+
+/// Whether a healthy store may refuse it, with an error that the file need not classify.
+fn may_conflict(operation: &Operation) -> bool {
+    matches!(operation.f, Function::Txn | Function::Cas | Function::Other(_))
+}
+
+/// How many were served, and how many were not.
+fn count(operations: &[&Operation]) -> (u64, u64) {
+    let mut intervals: BTreeMap<_, BTreeMap<_, (u64, u64, u64)>> = BTreeMap::new();
+    for one in operations {
+        let nodes = intervals.entry((one.invoked.time / INTERVAL_NS, is_write(&one.f, &one.argument)));
+        let (served, failed, refused) = nodes.or_default().entry(&one.completion.node).or_default();
+        *match is_served(one) {
+            true => served,
+            false if may_conflict(one) => refused,
+            false => failed,
+        } += 1;
+    }
+    let counts = intervals.values().map(|nodes| match nodes.values().max() {
+        Some(&(served @ 1.., failed, _)) => (served, failed),
+        _ => (
+            0,
+            nodes.values().map(|(_, failed, refused)| failed + refused).sum(),
+        ),
+    });
+    counts.fold((0, 0), |all, more| (all.0 + more.0, all.1 + more.1))
+}
+
+/// The last of some operations, if they had succeeded and then kept failing while others did not.
+fn find_stop<'h>(all: &[&'h Operation], is_own: impl Fn(&Operation) -> bool) -> Option<&'h Operation> {
+    let later = &all[all.iter().rposition(|one| is_own(one) && is_served(one))? + 1..];
+    let (own, others): (Vec<&Operation>, Vec<_>) = later.iter().partition(|one| is_own(one));
+    let served = others
+        .iter()
+        .filter(|one| is_served(one) && is_write(&one.f, &one.argument));
+    own.last()
+        .copied()
+        .filter(|_| own.len().min(served.count()) >= MIN_STREAK)
+}
+
 impl FinishedTest {
     /// `faults` are the times at which faults were active.
-    pub(crate) fn count_quiet_operations(&self, faults: &[Range<u64>]) -> Option<QuietOperations> {
-        let main = self.began(Phase::Main)?..self.began(Phase::Heal)?;
+    pub(crate) fn count_quiet_operations(&mut self, faults: &[Range<u64>]) {
+        let Some((from, until)) = self.began(Phase::Main).zip(self.began(Phase::Heal)) else {
+            return;
+        };
         if !self.test.is_external || self.test.is_short {
-            return None;
+            return;
         }
         let operations = &self.history.operations;
-        let grace_ns = GRACE_MS.max(2 * self.cluster.declared_failover_ms.unwrap_or(0)) * MS;
-        let disturbed = Vec::from_iter(faults.iter().map(|fault| {
+        let recoveries = Vec::from_iter(faults.iter().map(|fault| {
             let later = &operations[operations.partition_point(|one| one.invoked.time < fault.end)..];
             let served_ns = later.iter().find(|one| has_written(one)).map_or(u64::MAX, ended);
-            fault.start..served_ns.min(fault.end.saturating_add(grace_ns))
+            fault.end..served_ns.min(fault.end.saturating_add(self.test.recovery_limit_ms * MS))
         }));
-        let (mut intervals, mut quiet) = (BTreeMap::new(), QuietOperations::default());
-        for operation in operations.iter().filter(|one| main.contains(&one.invoked.time)) {
-            let (began, completion) = (operation.invoked.time, &operation.completion);
-            let has_succeeded = completion.outcome == Outcome::Ok || operation.precondition_failed();
-            if disturbed
+        let all = Vec::from_iter(operations.iter().filter(|one| {
+            (from..until).contains(&one.invoked.time)
+                && !overlaps(one, faults)
+                && (is_served(one) || !self.is_legal_failure(one))
+        }));
+        let settled = Vec::from_iter(all.iter().copied().filter(|one| !overlaps(one, &recoveries)));
+        let error = |one: &Operation| one.completion.error.as_deref().unwrap_or_default().to_owned();
+        let functions = self.coverage.functions.keys().cloned();
+        let quiet = QuietOperations {
+            all: count(&all),
+            settled: count(&settled),
+            error: all
                 .iter()
-                .any(|time| time.start <= ended(operation) && began < time.end)
-                || !has_succeeded && self.may_be_legal_failure(operation)
-            {
-                continue;
-            }
-            let interval = (began / INTERVAL_NS, is_write(&operation.f, &operation.argument));
-            let nodes: &mut BTreeMap<_, (u64, u64)> = intervals.entry(interval).or_default();
-            let (succeeded, failed) = nodes.entry(&completion.node).or_default();
-            *if has_succeeded { succeeded } else { failed } += 1;
-            if let Some(error) = completion.error.as_ref().filter(|_| !has_succeeded) {
-                quiet.error = error.to_string();
-            }
-        }
-        for nodes in intervals.values() {
-            let (succeeded, failed) = match nodes.values().max() {
-                Some(best @ (1.., _)) => *best,
-                _ => (0, nodes.values().map(|(_, failed)| failed).sum()),
-            };
-            quiet.succeeded += succeeded;
-            quiet.failed += failed;
-        }
-        Some(quiet)
+                .rfind(|one| !is_served(one))
+                .map(|one| error(one))
+                .unwrap_or_default(),
+            stopped: functions
+                .filter(|f| find_stop(&all, |one| one.f.name() == f).is_some())
+                .collect(),
+        };
+        let creates = |one: &Operation| one.f == Function::Write && one.key.as_ref().is_some_and(is_fresh);
+        let full = find_stop(&all, creates)
+            .map(|last| format!("the last writes of fresh keys failed with {}", error(last)));
+        self.incidents
+            .extend(full.map(|text| Incident::of_request(Circumstance::FullStore, text)));
+        self.quiet_operations = Some(quiet);
     }
 
-    /// Whether it may be an abort, a refusal of the user's own operation, a silent driver, or a dequeue that waited for a message.
-    fn may_be_legal_failure(&self, operation: &Operation) -> bool {
+    /// Whether it is an abort or a refusal, met a silent driver, or may have waited for a message or a lock.
+    fn is_legal_failure(&self, operation: &Operation) -> bool {
         let may_be_refused =
             self.test.has_own_operations || matches!(operation.f, Function::Txn | Function::Other(_));
         operation.completion.outcome == Outcome::Fail && may_be_refused
             || operation.completion.error.as_deref() == Some(DRIVER_TIMEOUT)
-            || self.test.reads_may_block && operation.f.name() == "dequeue"
+            || ["dequeue", "acquire"].contains(&operation.f.name())
     }
 }

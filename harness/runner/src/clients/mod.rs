@@ -107,7 +107,7 @@ pub(crate) enum Purpose {
     FinalRead,
     /// It shows whether the cluster accepts writes, and is not recorded.
     WriteCheck,
-    /// It shows whether its node serves as well as before the faults. Only a read is recorded.
+    /// It shows whether its node serves as well as before the faults.
     Comparison,
 }
 

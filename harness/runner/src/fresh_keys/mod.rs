@@ -58,6 +58,10 @@ pub(crate) struct FreshKeys {
     may_lose_writes: bool,
 }
 
+pub(crate) fn is_fresh(key: &Key) -> bool {
+    key.starts_with(PREFIX)
+}
+
 fn read(key: Key) -> Call {
     Call {
         f: Function::Read,
@@ -110,7 +114,7 @@ impl FreshKeys {
 
     /// Notes a call of the trial or of an earlier run, which may have a fresh key.
     pub(crate) fn restore(&mut self, call: &Call) {
-        if call.f == Function::Write && call.key.starts_with(PREFIX) {
+        if call.f == Function::Write && is_fresh(&call.key) {
             self.is_acknowledged.entry(call.key.clone()).or_default();
         }
     }
@@ -153,6 +157,11 @@ impl FreshKeys {
             (None, Outcome::Ok) => self.existing = Some(key.clone()),
             (None, _) => {}
         }
+    }
+
+    /// Keeps the keys so far out of the main phase, whose first errors count as those of a healthy cluster.
+    pub(crate) fn forget_newest(&mut self) {
+        self.newest = None;
     }
 
     /// Begins to read all keys.

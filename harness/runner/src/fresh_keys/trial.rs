@@ -24,10 +24,7 @@ const WRITING_NS: u64 = 500 * MS;
 const PAIR: usize = 2;
 
 /// The values that the trial of fresh keys writes. They fit in 16 bits, and a workload's first keys do not get them.
-pub const VALUES: Range<i64> = 30_000..32_000;
-
-/// The first key of every named workload.
-const ORDINARY_KEY: &str = "k0";
+pub const VALUES: Range<i64> = 30_000..30_000 + MAX_KEYS as i64;
 
 /// How often the pair is written. A store that only sometimes loses a write has to be tested with fresh keys.
 const ROUNDS: u32 = 4;
@@ -86,10 +83,13 @@ struct Obstacle {
 pub(crate) struct Trial {
     keys: Vec<Key>,
     steps: VecDeque<Step>,
-    /// The calls that show whether another key works. They come before the steps.
-    control: VecDeque<Call>,
+    /// The call that shows whether another key works. It comes before the steps.
+    control: Option<Call>,
+    /// Whether such a write has yet to be chosen.
+    needs_control: bool,
     control_failures: u16,
-    controls: i64,
+    /// The values that were written to ordinary keys.
+    control_values: Vec<Value>,
     obstacle: Option<Obstacle>,
     /// Whether the pair has kept its values.
     takes_keys: bool,
@@ -143,9 +143,10 @@ impl Trial {
         Trial {
             keys: keys(),
             steps: write_and_read(0..PAIR),
-            control: VecDeque::new(),
+            control: None,
+            needs_control: false,
             control_failures: 0,
-            controls: 0,
+            control_values: Vec::new(),
             obstacle: None,
             takes_keys: false,
             round: 1,
@@ -164,17 +165,31 @@ impl Trial {
         }
     }
 
-    /// The next request, once the previous one has ended.
-    pub(crate) fn next_call(&mut self, now_ns: u64) -> Option<Call> {
-        if self.control.is_empty() && self.obstacle.as_ref().is_some_and(|one| one.has_crashed) {
+    /// The next request, once the previous one has ended. `ordinary_write` returns one of the workload's writes.
+    pub(crate) fn next_call(&mut self, now_ns: u64, ordinary_write: impl FnOnce() -> Call) -> Option<Call> {
+        if !self.is_in_control() && self.obstacle.as_ref().is_some_and(|one| one.has_crashed) {
             self.begin_control(now_ns);
+        }
+        if std::mem::take(&mut self.needs_control) {
+            // An earlier attempt may still take effect, so an ordinary key gets a new value each time.
+            let call = if self.takes_keys {
+                write(self.keys[0].clone(), value_of(0))
+            } else {
+                ordinary_write()
+            };
+            self.control_values.push(call.value.clone());
+            self.control = Some(call);
         }
         self.call()
     }
 
+    fn is_in_control(&self) -> bool {
+        self.needs_control || self.control.is_some()
+    }
+
     /// The request in flight, or else the next.
     pub(crate) fn call(&self) -> Option<Call> {
-        self.control.front().cloned().or_else(|| {
+        self.control.clone().or_else(|| {
             Some(match *self.steps.front()? {
                 Step::Write(index) => write(self.keys[index].clone(), value_of(index)),
                 Step::Read(index) => read(self.keys[index].clone()),
@@ -184,7 +199,7 @@ impl Trial {
 
     /// Only a crash at the writes of the pair may be due to fixed keys, and only a node that runs again can show that.
     pub(crate) fn on_crash(&mut self, now_ns: u64, node: Node, reason: String, is_restarted: bool) {
-        let is_again = !self.crashes.is_empty() && self.control.is_empty();
+        let is_again = !self.crashes.is_empty() && !self.is_in_control();
         self.crashes.push((node, now_ns, reason));
         self.is_eventful = true;
         let obstacle = self.obstacle(now_ns);
@@ -213,12 +228,12 @@ impl Trial {
         self.log(&call, window_ns.start..now_ns, answer.clone());
         match answer {
             _ if self.conclusion.is_some() => {}
-            Answer::Ok { value, .. } if self.control.is_empty() => self.on_success(now_ns, &value),
+            Answer::Ok { value, .. } if self.control.is_none() => self.on_success(now_ns, &value),
             Answer::Ok { value, .. } => self.on_control_success(now_ns, &value),
             Answer::Failed { error, .. } | Answer::Unavailable { error, .. } | Answer::Unknown { error } => {
                 self.node = Node(self.node.0 % self.nodes + 1);
                 let problem = format!("a {} of the key {} failed: {error}", call.f.name(), call.key);
-                match self.control.is_empty() {
+                match self.control.is_none() {
                     true => self.on_failure(now_ns, problem, contact),
                     false => self.on_control_failure(now_ns, problem),
                 }
@@ -321,49 +336,33 @@ impl Trial {
 
     fn begin_control(&mut self, now_ns: u64) {
         self.obstacle(now_ns).failures = 0;
-        (self.is_eventful, self.control_failures) = (true, 0);
-        self.control = match self.takes_keys {
-            true => [write(self.keys[0].clone(), value_of(0))].into(),
-            false => [self.next_ordinary_write(), read(ORDINARY_KEY.into())].into(),
-        };
-    }
-
-    /// An earlier attempt may still take effect, so each needs a value of its own.
-    fn next_ordinary_write(&mut self) -> Call {
-        self.controls += 1;
-        let first = VALUES.start + MAX_KEYS as i64;
-        write(
-            ORDINARY_KEY.into(),
-            Value::Int(first + self.controls % (VALUES.end - first)),
-        )
+        (self.is_eventful, self.needs_control, self.control_failures) = (true, true, 0);
     }
 
     fn on_control_success(&mut self, now_ns: u64, value: &Value) {
-        let was_read = self
-            .control
-            .pop_front()
-            .is_some_and(|call| call.f == Function::Read);
-        let first = VALUES.start + MAX_KEYS as i64;
-        if was_read && !matches!(value, Value::Int(number) if (first..VALUES.end).contains(number)) {
-            self.conclusion = Some(Conclusion::TakesKeys);
-        } else if self.control.is_empty() && self.steps.is_empty() {
-            self.conclusion = self.wrong.take().map(Conclusion::FixedKeys);
-        } else if self.control.is_empty() {
-            let obstacle = self.obstacle(now_ns);
-            obstacle.works_since_ns.get_or_insert(now_ns);
-            (obstacle.next_control_ns, obstacle.has_crashed) = (now_ns + CONTROL_INTERVAL_NS, false);
+        match self.control.take() {
+            Some(call) if call.f == Function::Write && !self.takes_keys => {
+                self.control = Some(read(call.key))
+            }
+            Some(call) if call.f == Function::Read && !self.control_values.contains(value) => {
+                self.conclusion = Some(Conclusion::TakesKeys);
+            }
+            _ if self.steps.is_empty() => self.conclusion = self.wrong.take().map(Conclusion::FixedKeys),
+            _ => {
+                let obstacle = self.obstacle(now_ns);
+                obstacle.works_since_ns.get_or_insert(now_ns);
+                (obstacle.next_control_ns, obstacle.has_crashed) = (now_ns + CONTROL_INTERVAL_NS, false);
+            }
         }
     }
 
     fn on_control_failure(&mut self, now_ns: u64, problem: String) {
         self.control_failures += 1;
         if self.control_failures < self.nodes {
-            if !self.takes_keys && self.control.len() > 1 {
-                self.control[0] = self.next_ordinary_write();
-            }
+            self.needs_control = self.control.take_if(|call| call.f == Function::Write).is_some();
             return;
         }
-        self.control.clear();
+        self.control = None;
         let limit_ns = self.limit_ns;
         let obstacle = self.obstacle(now_ns);
         (obstacle.works_since_ns, obstacle.next_control_ns) = (None, now_ns + CONTROL_INTERVAL_NS);

@@ -1,15 +1,15 @@
 //! Compares how an external system serves after the faults with how it served before them.
 //!
-//! One success shows nothing about other nodes or requests, so each gets a series. The reads come first, and are in the history.
-//! The writes follow the last write, and are not.
+//! One success shows nothing about other nodes or requests, so each gets a series. The reads come first, and are in the history
+//! unless they may lag. The writes follow the last write, and are not.
 
 use std::collections::BTreeSet;
 
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Outcome, Value};
 use perjury_nemesis::Node;
-use perjury_verdict::Failure;
 use perjury_verdict::requests::{Ending, Exchange, Stage};
+use perjury_verdict::{Circumstance, Failure, Incident};
 use perjury_workloads::Call;
 
 use super::exchanges::function_of;
@@ -18,24 +18,19 @@ use crate::clients::{OpenOperation, Purpose};
 use crate::options::MS;
 use crate::record::OperationResult;
 use crate::runner::Runner;
+use crate::series::{Series, Target};
 use crate::step::Action;
 use crate::timers::Timer;
 
-/// The writes that do not depend on earlier ones. Of any other workload, only the last write is repeated.
-const INDEPENDENT: [&str; 6] = ["write", "cas", "add", "append", "increment", "txn"];
-
-/// A series has to reach this part of the earlier share of successes.
-const TOLERANCE: f64 = 0.75;
+/// The writes that can be repeated at will. Of the others, only deletes and the last write are sent, until one succeeds.
+const REPEATABLE: [&str; 6] = ["write", "cas", "add", "append", "increment", "txn"];
 
 /// A series without a failure ends after this many requests, or after `SLOW_NS`. A search of crash states uses fewer.
 const REQUESTS: u64 = 8;
 const REQUESTS_IN_RESTART: u64 = 2;
 const SLOW_NS: u64 = 1_000 * MS;
 
-/// After a failure, it has to get this far ahead. A node that serves half of its former share practically never does.
-const LEAD: f64 = 24.0;
-
-/// The pause between requests after a failure, so that they do not exceed a rate limit.
+/// The least pause within a series that had a failure.
 const PAUSE_NS: u64 = 25 * MS;
 
 /// How many of the workload's calls are generated to find one with a given function.
@@ -45,57 +40,21 @@ const CANDIDATES: usize = 64;
 #[derive(Debug)]
 pub(super) struct Comparison {
     pub began_ns: u64,
+    /// When the next request of any series is due.
+    next_ns: u64,
     series: Vec<Series>,
 }
 
-/// The requests of one function.
-#[derive(Debug)]
-struct Series {
-    f: String,
-    node: Node,
-    /// Whether one node is enough, so that it moves on after a failure.
-    follows_leader: bool,
-    earlier_share: f64,
-    served: u64,
-    requests: u64,
-    /// The successes beyond those that the failures call for, since the worst point.
-    lead: f64,
-    error: String,
-    /// When the next request is due; `None` while one is in flight.
-    due_ns: Option<u64>,
-}
-
-impl Series {
-    fn required_share(&self) -> f64 {
-        TOLERANCE * self.earlier_share
-    }
-
-    fn count(&mut self, is_served: bool) {
-        let share = self.required_share();
-        let change = if is_served { 1.0 } else { -share / (1.0 - share) };
-        self.lead = (self.lead + change).max(0.0);
-        (self.served, self.requests) = (self.served + u64::from(is_served), self.requests + 1);
-    }
-
-    fn is_flawless(&self) -> bool {
-        self.served == self.requests
-    }
-}
-
 impl Runner {
-    /// Called when the final reads have succeeded. A replica that may lag has no further reads, since nothing waits for it.
+    /// Called when the final reads have succeeded.
     pub(super) fn compare_reads(&mut self, out: &mut Vec<Action>) {
-        let is_consistent = self
-            .options
-            .external
+        let read = self
+            .baseline
+            .served_read
             .as_ref()
-            .is_some_and(|one| !one.reads_may_lag && !one.has_own_operations);
-        let read = self.baseline.served_read.as_ref().filter(|_| is_consistent);
-        let (functions, node) = match read {
-            Some((node, read)) => (BTreeSet::from([function_of(read).to_owned()]), *node),
-            None => (BTreeSet::new(), Node(1)),
-        };
-        self.begin_comparison(functions, node, out);
+            .filter(|_| !self.has_own_operations());
+        let series = read.map(|(node, read)| self.plan_series(function_of(read), *node, false));
+        self.begin_comparison(series.unwrap_or_default(), out);
     }
 
     /// Called when the cluster has accepted the last write.
@@ -104,63 +63,91 @@ impl Runner {
         self.end_all("unanswered", out);
         let requests = &self.seen.requests;
         let accepted = requests.successes(Stage::LastWrite).max_by_key(|one| one.last_at);
-        let Some((accepted, external)) = accepted.zip(self.options.external.as_ref()) else {
+        let Some((Some(last), leader)) = accepted.map(|one| (one.f.as_deref(), one.node)) else {
             return self.finish_test(out);
         };
-        let is_repeatable = |one: &&Exchange| {
-            one.f == accepted.f
-                || !external.has_own_operations && INDEPENDENT.contains(&one.f.as_deref().unwrap_or_default())
-        };
-        let earlier = requests.earlier_successes().filter(is_repeatable);
-        let mut functions = BTreeSet::from_iter(earlier.filter_map(|one| one.f.clone()));
-        // If the file does not recognize a mismatch, that looks like an error.
-        functions.retain(|f| {
-            f != "cas"
+        let mut series = Vec::new();
+        for f in BTreeSet::from_iter(requests.earlier_successes().filter_map(|one| one.f.as_deref())) {
+            let is_repeatable = !self.has_own_operations() && REPEATABLE.contains(&f);
+            // If the file does not recognize a mismatch, that looks like an error.
+            let is_readable = f != "cas"
                 || requests
                     .exchanges
                     .iter()
-                    .any(|one| one.ending == Ending::Mismatch)
-        });
-        self.begin_comparison(functions, accepted.node, out);
+                    .any(|one| one.ending == Ending::Mismatch);
+            if is_readable && (is_repeatable || f == last || f == "delete" && !self.has_own_operations()) {
+                series.extend(self.plan_series(f, leader, !is_repeatable));
+            }
+        }
+        let has_leader = series
+            .iter()
+            .any(|one| one.f == last && one.target == Target::Leader);
+        let followers = self
+            .serving_nodes()
+            .into_iter()
+            .filter(|node| has_leader && *node != leader);
+        series.extend(followers.map(|node| Series::new(last, node, Target::Follower, 0.0, true)));
+        series.retain(|one| one.f != last || one.target != Target::Leader || !one.needs_one);
+        self.begin_comparison(series, out);
     }
 
-    /// `leader` has just served such a request.
-    fn begin_comparison(&mut self, functions: BTreeSet<String>, leader: Node, out: &mut Vec<Action>) {
-        let requests = &self.seen.requests;
+    fn has_own_operations(&self) -> bool {
+        self.options
+            .external
+            .as_ref()
+            .is_some_and(|one| one.has_own_operations)
+    }
+
+    /// Whether a request of a series is in the history. Nothing would wait for a replica that has fallen behind again.
+    pub(super) fn records_comparison(&self, call: &Call) -> bool {
+        !call.writes()
+            && self
+                .options
+                .external
+                .as_ref()
+                .is_some_and(|one| !one.reads_may_lag)
+    }
+
+    /// The undamaged nodes, except those that pass their share of the requests on to another role.
+    fn serving_nodes(&self) -> Vec<Node> {
         let has_roles = self
             .options
             .external
             .as_ref()
             .is_some_and(|one| !one.roles.is_empty());
-        let mut series = Vec::new();
-        for f in functions {
-            let earlier_share = requests.earlier_share(&f);
-            let is_everywhere = !requests.followers_reject
-                && earlier_share >= 0.5
-                && requests.served_everywhere.iter().any(|(other, _)| *other == f);
-            // With roles, some nodes only pass their share of the requests on.
-            let has_clients = |node: &Node| {
-                let mut served = requests.earlier_successes();
-                !has_roles || served.any(|one| one.node == *node && one.responder.is_none())
-            };
-            let mut nodes = self.live_nodes();
-            nodes.retain(|node| is_everywhere && !self.damaged.contains(node) && has_clients(node));
-            let follows_leader = nodes.is_empty();
-            nodes.extend(follows_leader.then_some(leader));
-            series.extend(nodes.into_iter().map(|node| Series {
-                f: f.clone(),
-                node,
-                follows_leader,
-                earlier_share,
-                served: 0,
-                requests: 0,
-                lead: 0.0,
-                error: String::new(),
-                due_ns: Some(self.now_ns),
-            }));
+        let has_clients = |node: &Node| {
+            let mut all = self.seen.requests.exchanges.iter();
+            !has_roles || all.any(|one| one.node == *node && one.has_response() && one.responder.is_none())
+        };
+        let mut nodes = self.live_nodes();
+        nodes.retain(|node| !self.damaged.contains(node) && has_clients(node));
+        nodes
+    }
+
+    /// `leader` has just served such a request.
+    fn plan_series(&self, f: &str, leader: Node, needs_one: bool) -> Vec<Series> {
+        let requests = &self.seen.requests;
+        let share = requests.earlier_share(f);
+        let is_everywhere = !requests.followers_reject
+            && share >= 0.5
+            && requests.served_everywhere.iter().any(|(other, _)| other == f);
+        let series = |node, target| Series::new(f, node, target, share, needs_one);
+        match is_everywhere {
+            true => Vec::from_iter(
+                self.serving_nodes()
+                    .into_iter()
+                    .map(|node| series(node, Target::Node)),
+            ),
+            false => vec![series(leader, Target::Leader)],
         }
-        let began_ns = self.now_ns;
-        self.comparison = Some(Comparison { began_ns, series });
+    }
+
+    fn begin_comparison(&mut self, series: Vec<Series>, out: &mut Vec<Action>) {
+        self.comparison = Some(Comparison {
+            began_ns: self.now_ns,
+            next_ns: self.now_ns,
+            series,
+        });
         self.stalled_ns = 0;
         self.compare(out);
     }
@@ -176,18 +163,22 @@ impl Runner {
             return self.end_comparison(out);
         }
         // The one that has waited longest goes first, since there may be fewer clients than series.
-        comparison.series.sort_by_key(|series| series.due_ns);
+        comparison.series.sort_by_cached_key(|series| series.due_ns);
         let mut sent = Vec::new();
         comparison.series.retain_mut(|series| {
-            let is_ready = series.due_ns.is_some_and(|due_ns| due_ns <= self.now_ns);
+            let is_ready = series
+                .due_ns
+                .is_some_and(|due_ns| due_ns.max(comparison.next_ns) <= self.now_ns);
             let Some(&client) = self.idle.front().filter(|_| is_ready) else {
                 return true;
             };
-            let Some(call) = self.choose_call(client, &series.f) else {
+            let Some(call) = self.choose_call(client, series) else {
                 return false;
             };
             self.idle.pop_front();
-            series.due_ns = None;
+            (series.due_ns, series.client) = (None, client);
+            comparison.next_ns = self.now_ns + self.pause_after(series);
+            self.timers.set(comparison.next_ns, Timer::Final);
             sent.push((client, call, series.node));
             true
         });
@@ -200,19 +191,28 @@ impl Runner {
         }
     }
 
-    fn choose_call(&mut self, client: usize, f: &str) -> Option<Call> {
+    /// The store may limit its rate, so the series keep that of the test, and half of it after a failure.
+    fn pause_after(&self, series: &Series) -> u64 {
+        match (self.options.rate > 0.0, series.is_flawless()) {
+            (true, true) if self.restart.is_none() => (1e9 / self.options.rate) as u64,
+            (true, false) => (2e9 / self.options.rate) as u64,
+            _ => 0,
+        }
+        .min(self.options.recovery_limit_ms * MS / 50)
+    }
+
+    fn choose_call(&mut self, client: usize, series: &Series) -> Option<Call> {
         if self.write_check.is_none() {
             return Some(self.baseline.served_read.clone()?.1);
         }
         let mut calls = std::iter::repeat_with(|| self.generate(client)).take(CANDIDATES);
-        let call = calls.find(|call| function_of(call) == f)?;
-        // The workload does not learn the results, so it drifts towards requests that the store may never have served.
+        let call = calls.find(|call| function_of(call) == series.f)?;
         let mut call = self.with_writable_key(call);
-        if let Some(key) = self
-            .baseline
-            .written_key(f, self.next_attempt)
-            .filter(|_| INDEPENDENT.contains(&f))
-        {
+        // The workload does not learn the results, so it drifts towards requests that the store may never have served.
+        let f = if series.f == "delete" { "write" } else { &series.f };
+        let known = self.baseline.written_key(f, self.next_attempt);
+        let known = known.filter(|_| REPEATABLE.contains(&f) && !self.has_own_operations());
+        if let Some(key) = series.search.as_ref().map(|(key, _)| key.clone()).or(known) {
             call.key = key;
         }
         if let (Function::Cas, Value::List(pair)) = (&call.f, &call.value)
@@ -232,67 +232,109 @@ impl Runner {
         self.check_writes(out);
     }
 
-    pub(super) fn on_compared(&mut self, request: &OpenOperation, end: OperationResult) {
-        let enough = if self.restart.is_some() {
-            REQUESTS_IN_RESTART
-        } else {
-            REQUESTS
-        };
-        let external = self.options.external.as_ref();
-        let may_refuse = external.is_some_and(|one| one.has_own_operations) && end.outcome == Outcome::Fail;
-        let Some(Comparison {
-            began_ns,
-            series: all,
-        }) = &mut self.comparison
-        else {
+    pub(super) fn on_compared(&mut self, client: usize, request: &OpenOperation, end: OperationResult) {
+        let Some(mut comparison) = self.comparison.take() else {
             return;
         };
-        let is_own = |one: &Series| one.f == function_of(&request.call) && one.node == request.first_node;
-        let Some(position) = all.iter().position(is_own) else {
-            return;
-        };
-        let series = &mut all[position];
-        let error = end
-            .error
-            .filter(|error| &**error != PRECONDITION_FAILED && !may_refuse);
-        series.count(error.is_none());
-        if let Some(error) = error {
-            series.error = error.to_string();
-            if series.follows_leader {
-                series.node = Node(series.node.0 % self.options.nodes + 1);
+        let f = function_of(&request.call);
+        let is_own = |one: &Series| one.client == client && one.due_ns.is_none();
+        if let Some(position) = comparison.series.iter().position(is_own) {
+            let series = &mut comparison.series[position];
+            let is_legal = |error: &str| match series.target {
+                Target::Follower => self.accepts_follower(series),
+                // A queue may be full.
+                _ => {
+                    error == PRECONDITION_FAILED
+                        || series.needs_one && end.outcome == Outcome::Fail && f != "delete"
+                }
+            };
+            let error = end.error.as_deref().filter(|error| !is_legal(error));
+            series.count(&request.call.key, error, self.options.nodes);
+            let due_ns = self.now_ns + if series.is_flawless() { 0 } else { PAUSE_NS };
+            series.due_ns = Some(due_ns);
+            self.timers.set(due_ns, Timer::Final);
+            let enough = match self.restart {
+                _ if self.now_ns >= comparison.began_ns + SLOW_NS => 1,
+                Some(_) => REQUESTS_IN_RESTART,
+                None => REQUESTS,
+            };
+            if series.has_passed(enough) {
+                let series = comparison.series.remove(position);
+                self.note_server_error(&series);
             }
         }
-        let due_ns = self.now_ns + if series.is_flawless() { 0 } else { PAUSE_NS };
-        series.due_ns = Some(due_ns);
-        self.timers.set(due_ns, Timer::Final);
-        let has_passed = match series.is_flawless() {
-            true => series.requests >= enough || self.now_ns >= *began_ns + SLOW_NS,
-            false => series.lead >= LEAD * series.earlier_share,
+        self.comparison = Some(comparison);
+    }
+
+    fn last_server_error(&self, series: &Series) -> Option<&Exchange> {
+        let all = self.seen.requests.of(Stage::Comparison);
+        let own = all.filter(|one| one.node == series.node && one.f.as_ref() == Some(&series.f));
+        own.max_by_key(|one| one.last_at)
+            .filter(|one| one.is_server_error())
+    }
+
+    /// Whether a follower's last response may be that of a healthy one.
+    fn accepts_follower(&self, series: &Series) -> bool {
+        let Some(error) = self.last_server_error(series) else {
+            return true;
         };
-        if has_passed {
-            all.remove(position);
+        let requests = &self.seen.requests;
+        let mut early = requests
+            .early_rejections
+            .iter()
+            .filter(|one| one.f == error.f)
+            .peekable();
+        let served = requests
+            .successes(Stage::Comparison)
+            .filter(|one| one.f == error.f);
+        // Without a healthy rejection to compare with, only other nodes that serve show that there is no leader.
+        let may_have_leader = early.peek().is_none()
+            && series.requests >= 2
+            && BTreeSet::from_iter(served.map(|one| one.node)).len() < 2;
+        may_have_leader
+            || early
+                .chain(requests.of(Stage::Healthy))
+                .any(|one| error.has_form_of(one))
+    }
+
+    fn note_server_error(&mut self, series: &Series) {
+        let is_noted = |one: &Incident| one.circumstance == Circumstance::Follower;
+        if let Some(error) = self
+            .last_server_error(series)
+            .filter(|_| !self.seen.incidents.iter().any(is_noted))
+        {
+            let text = format!(
+                "{} rejects {} requests with {}",
+                series.node, series.f, error.error
+            );
+            self.seen
+                .incidents
+                .push(Incident::of_request(Circumstance::Follower, text));
         }
     }
 
     fn report_degraded(&mut self, comparison: &Comparison) {
-        let is_worse =
-            |one: &&Series| (one.served as f64) < one.required_share() * one.requests.max(1) as f64;
-        let failures = comparison
-            .series
-            .iter()
-            .filter(is_worse)
-            .map(|series| Failure::Degraded {
-                node: (!series.follows_leader).then_some(series.node),
-                f: series.f.clone(),
-                served: series.served,
-                requests: series.requests,
-                earlier_percent: (100.0 * series.earlier_share) as u64,
-                limit_ms: self.options.recovery_limit_ms,
-                error: match &*series.error {
-                    "" => self.options.silence().to_owned(),
-                    error => error.to_owned(),
-                },
-            });
-        self.failures.extend(failures);
+        for series in &comparison.series {
+            if series.target == Target::Follower {
+                let error = self.last_server_error(series).map(|one| one.error.clone());
+                self.seen
+                    .requests
+                    .failing_writes
+                    .extend(error.map(|error| (series.node, error)));
+            } else if series.is_worse() {
+                self.failures.push(Failure::Degraded {
+                    node: (series.target == Target::Node).then_some(series.node),
+                    f: series.f.clone(),
+                    served: series.served,
+                    requests: series.requests,
+                    earlier_percent: (100.0 * series.earlier_share) as u64,
+                    limit_ms: self.options.recovery_limit_ms,
+                    error: match &*series.error {
+                        "" => self.options.silence().to_owned(),
+                        error => error.to_owned(),
+                    },
+                });
+            }
+        }
     }
 }

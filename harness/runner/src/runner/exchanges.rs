@@ -6,7 +6,7 @@ use perjury_checker::Value;
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_nemesis::Node;
 use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
-use perjury_verdict::{Circumstance, Failure, Incident};
+use perjury_verdict::{Circumstance, Incident};
 use perjury_workloads::Call;
 
 use crate::clients::{OpenOperation, Purpose};
@@ -300,14 +300,10 @@ impl Runner {
         for failing in self.seen.requests.failing_reads.values_mut() {
             failing.remove(&*open.call.key);
         }
-        let failure = Failure::FinalReadsFailed {
-            reads: 1,
-            limit_ms: self.options.recovery_limit_ms,
-            error: format!("{}: {error}", open.call.key),
-        };
+        let text = format!("the final read of a fresh key failed with {error}");
         self.seen
             .incidents
-            .push(Incident::new(Circumstance::AbsentKey, &failure));
+            .push(Incident::of_request(Circumstance::AbsentKey, text));
     }
 
     /// Records the end of a final read. Returns whether it failed, and goes to the next node.

@@ -68,10 +68,6 @@ impl Runner {
                 roles => roles,
             },
             failover_ms: external.failover.assumed_ms(),
-            declared_failover_ms: match external.failover {
-                Failover::WithinMs(ms) => Some(ms),
-                Failover::Unknown | Failover::Never => None,
-            },
             is_resumed: self.restart.is_some(),
             failed_write_check: self.write_check.as_ref().and_then(WriteCheck::failing),
             max_outage_ms: external.max_outage_ms,

@@ -3,7 +3,7 @@
 use perjury_checker::{Function, Outcome, Value};
 use perjury_verdict::requests::{Exchange, Stage};
 use perjury_verdict::{Doubt, DoubtKind, HarnessErrorKind};
-use perjury_workloads::GapKind;
+use perjury_workloads::{Call, GapKind};
 
 use crate::fresh_keys::trial::{Conclusion, Trial, TrialOperation};
 use crate::options::MS;
@@ -11,6 +11,9 @@ use crate::record::OperationResult;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, Attempt, Phase, Receipt};
 use crate::timers::Timer;
+
+/// How many of the workload's calls are generated to find a write.
+const CANDIDATES: usize = 64;
 
 const REMEDY: &str = "If the store holds only a limited set of keys, add `fixed_keys = true` under [node], or pass --fresh-keys off";
 
@@ -48,7 +51,7 @@ impl Runner {
             // Wait for the environment.
         } else if self.now_ns < trial.due_ns {
             self.timers.set(trial.due_ns, Timer::Final);
-        } else if let Some(call) = trial.next_call(self.now_ns) {
+        } else if let Some(call) = trial.next_call(self.now_ns, || self.ordinary_write()) {
             let (id, timeout_ms) = (self.next_attempt_id(0), self.options.request_timeout_ms);
             trial.attempt = Some((id, self.now_ns..self.now_ns + timeout_ms * MS));
             out.push(Action::Send(Attempt {
@@ -61,6 +64,17 @@ impl Runner {
             }));
         }
         self.key_trial = Some(trial);
+    }
+
+    /// One of the workload's plain writes. A workload that hardly has any lends its key.
+    fn ordinary_write(&mut self) -> Call {
+        let mut calls = std::iter::repeat_with(|| self.generate(0)).take(CANDIDATES);
+        let write = calls.find(|call| call.f == Function::Write);
+        write.unwrap_or_else(|| Call {
+            f: Function::Write,
+            value: Value::Int(crate::TRIAL_VALUES.start),
+            ..self.generate(0)
+        })
     }
 
     /// Handles a response, and returns whether it was to the trial.
@@ -160,6 +174,7 @@ impl Runner {
             if let Some(keys) = &mut self.fresh_keys {
                 keys.restore(&call);
                 keys.on_completed(operation);
+                keys.forget_newest();
             }
             if outcome == Outcome::Info {
                 self.clients[0].retire_client(self.options.concurrency);

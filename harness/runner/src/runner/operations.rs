@@ -44,6 +44,7 @@ impl Runner {
     ) {
         let usual_ms = self.options.request_timeout_ms * if self.retries { RETRIED_TIMEOUTS } else { 1 };
         let patience_ms = self.extend_timeout(usual_ms) + self.workload.blocks_ms(&call);
+        let is_compared_in_history = self.records_comparison(&call);
         let state = &mut self.clients[client];
         // A guarantee per session does not cover a client that moves to another node.
         let has_sessions = self.options.external.as_ref().is_some_and(|one| one.pins_clients);
@@ -53,7 +54,7 @@ impl Runner {
         let deadline_ns = self.now_ns.saturating_add(patience_ms.saturating_mul(MS));
         let operation = match purpose {
             Purpose::WriteCheck => UNRECORDED,
-            Purpose::Comparison if call.writes() => UNRECORDED,
+            Purpose::Comparison if !is_compared_in_history => UNRECORDED,
             _ => self.recorder.invoke(self.now_ns, state.process, node, &call, out),
         };
         state.begin_operation(operation, call, node, self.now_ns..deadline_ns, purpose);
@@ -146,7 +147,7 @@ impl Runner {
                 self.counter.on_completed(operation);
             }
             self.idle.push_back(client);
-            return self.on_compared(&open, end);
+            return self.on_compared(client, &open, end);
         }
         let (error, is_final) = (end.error.clone(), open.purpose == Purpose::FinalRead);
         let operation = self.recorder.complete(self.now_ns, open.operation, end, out);

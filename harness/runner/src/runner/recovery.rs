@@ -131,7 +131,7 @@ impl Runner {
                 return self.finish_test(out);
             }
         }
-        self.note_erroring_followers();
+        self.note_doubtful_followers();
         // Final reads must begin after the last acknowledgement.
         self.end_all("unanswered", out);
         let requests = &self.seen.requests;
@@ -177,27 +177,20 @@ impl Runner {
         }
     }
 
-    /// Records the followers that only comparison with the start separates from broken nodes.
-    fn note_erroring_followers(&mut self) {
+    /// Records the followers that could as well be broken: their rejection is a server error, or has new words.
+    fn note_doubtful_followers(&mut self) {
         let requests = &self.seen.requests;
         let followers = self
             .recovery
             .iter()
             .filter(|one| one.evidence == Some(RecoveryEvidence::Rejected));
-        let nodes = Vec::from_iter(followers.filter_map(|one| {
-            let has_served = requests
-                .exchanges
-                .iter()
-                .any(|other| other.node == one.node && other.is_served());
-            let probe = requests.last(Stage::Recovery, one.node)?;
-            (probe.is_server_error() && !has_served).then(|| (one.node, probe.error.clone()))
-        }));
-        if !nodes.is_empty() {
-            let limit_ms = self.options.recovery_limit_ms;
-            let failure = Failure::DidNotRecover { nodes, limit_ms };
-            self.seen
-                .incidents
-                .push(Incident::new(Circumstance::Follower, &failure));
+        for probe in followers.filter_map(|one| requests.last(Stage::Recovery, one.node)) {
+            if probe.is_server_error() || !requests.of(Stage::Healthy).any(|healthy| probe.repeats(healthy)) {
+                let text = format!("{} rejects requests with {}", probe.node, probe.error);
+                self.seen
+                    .incidents
+                    .push(Incident::of_request(Circumstance::Follower, text));
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! After the faults, each node has to serve each request about as well as before.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 
 use perjury_nemesis::{Node, stream};
 use perjury_runner::{Failure, PROBE_KEY, exit};
@@ -63,20 +64,17 @@ fn a_store_may_fail_as_often_as_it_did_but_not_much_more() {
 
 #[test]
 fn a_run_that_mostly_fails_without_a_fault_is_not_valid_unless_followers_reject() {
-    let finished =
-        Scenario::default().run(|now_ms, _| (900..END_MS - 200).contains(&now_ms).then(|| unknown("500")));
-    let verdict = verdict_of(&finished);
-    assert_eq!(
-        (verdict.exit_code, &verdict.coverage.gap_kinds[..]),
-        (exit::VALID, &[][..]),
-        "a slow recovery"
-    );
-    let scenario = Scenario {
-        heal_ms: 1_100,
-        ..Scenario::default()
+    let run = |heal_ms, failing: std::ops::Range<u64>| {
+        let scenario = Scenario {
+            heal_ms,
+            ..Scenario::default()
+        };
+        scenario.run(|now_ms, _| failing.contains(&now_ms).then(|| unknown("500")))
     };
-    let finished = scenario.run(|now_ms, _| (1_500..END_MS).contains(&now_ms).then(|| unknown("500")));
-    assert_only_gap(&finished, GapKind::MostlyFailing);
+    // A slow recovery may take most of the time, but not all.
+    assert_eq!(verdict_of(&run(2_000, 1_000..4_200)).exit_code, exit::VALID);
+    assert_only_gap(&run(2_000, 500..END_MS), GapKind::MostlyFailing);
+    assert_only_gap(&run(1_100, 2_000..END_MS), GapKind::MostlyFailing);
 
     // Two of three clients stay at a follower.
     let mut scenario = Scenario::default();
@@ -103,7 +101,7 @@ fn a_follower_may_name_a_new_leader_if_the_file_has_a_ready_check() {
 #[test]
 fn a_follower_that_gives_only_server_errors_is_reported() {
     for (error, expected) in [
-        ("500 not leader", vec![ExcuseKind::Follower]),
+        ("500 not leader", vec![ExcuseKind::Follower; 2]),
         ("421 not leader", vec![]),
     ] {
         let finished =
@@ -112,4 +110,55 @@ fn a_follower_that_gives_only_server_errors_is_reported() {
         let excuses = Vec::from_iter(verdict.excused.iter().map(|one| one.excuse));
         assert_eq!((verdict.exit_code, excuses), (exit::VALID, expected));
     }
+}
+
+#[test]
+fn each_key_may_have_its_own_leader_and_a_leader_may_shed_load() {
+    for shed_percent in [0, 20] {
+        let rng = RefCell::new(stream(1, "shedding"));
+        let finished = Scenario::default().run(|_, attempt| {
+            let owner = attempt.call.key.bytes().map(u16::from).sum::<u16>() % 3 + 1;
+            let is_shed = rng.borrow_mut().random_ratio(shed_percent, 100);
+            (attempt.call.writes() && (attempt.node.0 != owner || is_shed)).then(|| unknown("421 not mine"))
+        });
+        let verdict = verdict_of(&finished);
+        assert_eq!(verdict.exit_code, exit::VALID, "{verdict:?}");
+    }
+}
+
+#[test]
+fn a_follower_that_serves_reads_must_not_reject_writes_with_a_new_server_error() {
+    let run = |error| {
+        Scenario::default().run(|now_ms, attempt| {
+            let error = if now_ms > 2_000 && attempt.node == Node(2) {
+                error
+            } else {
+                "421 not leader"
+            };
+            (attempt.call.writes() && attempt.node != Node(1)).then(|| unknown(error))
+        })
+    };
+    assert_eq!(verdict_of(&run("409 ask another node")).exit_code, exit::VALID);
+    assert_only_gap(&run("500 log is corrupt"), GapKind::LastingErrors);
+}
+
+#[test]
+fn a_store_that_stops_accepting_fresh_keys_is_reported() {
+    let mut scenario = Scenario::default();
+    scenario.external.fresh_keys = true;
+    scenario.external.skips_key_trial = true;
+    let keys = RefCell::new(BTreeSet::new());
+    let finished = scenario.run(|now_ms, attempt| {
+        let key = &attempt.call.key;
+        if now_ms < 2_000 && attempt.call.writes() {
+            keys.borrow_mut().insert(key.clone());
+        }
+        (attempt.call.writes() && key.starts_with("new") && !keys.borrow().contains(key))
+            .then(|| unknown("507 full"))
+    });
+    let verdict = verdict_of(&finished);
+    assert_eq!(
+        (verdict.exit_code, verdict.excused[0].excuse),
+        (exit::VALID, ExcuseKind::FullStore)
+    );
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use perjury_results::crash_states::CrashKind;
 use perjury_results::hunt::{HuntCoverage, HuntCrashStates, HuntRecord, RunGroup, shapes_tried};
-use perjury_results::{RunFolder, RunOutcome, failpoints, plural};
+use perjury_results::{RunFolder, RunOutcome, describe_allowed, failpoints, plural};
 use perjury_verdict::output::FirstPanic;
 
 use super::line::{HARNESS_ERROR, KeptRun, RunLine};
@@ -386,9 +386,11 @@ impl Tally {
         for message in self.totals().unsatisfied_assertions {
             text += &format!("assertion never satisfied: {message}\n");
         }
-        for (what, count) in &self.allowed {
-            text += &format!("allowed {}: {what}\n", plural(*count, "time"));
-        }
+        text.extend(
+            describe_allowed(&self.allowed)
+                .into_iter()
+                .map(|line| line + "\n"),
+        );
         let excused = self.excused();
         let unresolved = self.unresolved.iter().map(|group| ("unresolved", group));
         for (word, group) in excused.iter().map(|group| ("excused", group)).chain(unresolved) {

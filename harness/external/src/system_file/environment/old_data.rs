@@ -36,8 +36,8 @@ const GRACE: Duration = Duration::from_millis(500);
 pub(super) struct OldDataCheck {
     /// Whether the run is in its start phase.
     pub is_starting: bool,
-    /// Whether the trial of fresh keys has begun. A store with fixed keys may put its values anywhere.
-    has_written: bool,
+    /// The values that the trial of fresh keys has written. A store with fixed keys may put them anywhere.
+    written: BTreeSet<i64>,
     /// The probes that await a response, by id.
     probes: BTreeMap<u64, Request>,
     /// The clients whose probes have succeeded.
@@ -62,10 +62,15 @@ struct NodeCheck {
 impl OldDataCheck {
     pub fn note_request(&mut self, request: &Request) {
         if request.f == "write" {
-            self.has_written = true;
+            self.written
+                .extend(number_of(&request.value).filter(|_| self.is_starting));
         } else if self.is_starting {
             self.probes.insert(request.id, request.clone());
         }
+    }
+
+    fn has_written(&self, result: &Json) -> bool {
+        number_of(result).is_some_and(|value| self.written.contains(&value))
     }
 }
 
@@ -78,11 +83,15 @@ fn has_data(result: &Json) -> bool {
     }
 }
 
-fn is_from_trial(result: &Json) -> bool {
-    result
+/// An integer, which may be padded.
+pub(super) fn number_of(value: &Json) -> Option<i64> {
+    value
         .as_i64()
-        .or_else(|| result.as_str()?.split('_').next()?.parse().ok())
-        .is_some_and(|value| TRIAL_VALUES.contains(&value))
+        .or_else(|| value.as_str()?.split('_').next()?.parse().ok())
+}
+
+fn is_from_trial(result: &Json) -> bool {
+    number_of(result).is_some_and(|value| TRIAL_VALUES.contains(&value))
 }
 
 /// The read of a key, if the workload has one that changes nothing and expects no initial value.
@@ -140,7 +149,11 @@ impl ExternalCluster {
                     .get("read")
                     .is_some_and(|read| !read.uses("key"));
             // No run writes the probe's key, so its value is a placeholder or a phantom.
-            if has_data(&response.value) && !ignores_key && !is_from_trial(&response.value) {
+            if has_data(&response.value)
+                && !ignores_key
+                && !is_from_trial(&response.value)
+                && !self.old_data.has_written(&response.value)
+            {
                 self.old_data.is_starting = false;
                 return;
             }
@@ -160,9 +173,7 @@ impl ExternalCluster {
                 check.retries += 1;
                 (check.is_paused, check.deadline) = (true, Instant::now() + RETRY_PAUSE);
                 self.old_data.running.insert(response.id, check);
-            } else if !response.ok
-                || self.old_data.has_written && is_from_trial(&response.value)
-                || !has_data(&response.value)
+            } else if !response.ok || self.old_data.has_written(&response.value) || !has_data(&response.value)
             {
                 let key = check
                     .calls

@@ -6,6 +6,7 @@
 use perjury_workloads::{Gap, GapKind};
 use serde_json::Value as Json;
 
+use super::old_data::number_of;
 use crate::system_file::driver::message::Request;
 
 #[derive(Debug, Default)]
@@ -23,8 +24,7 @@ pub(super) struct StrayValues {
 fn largest(value: &Json) -> Option<i64> {
     match value {
         Json::Array(items) => items.iter().filter_map(largest).max(),
-        Json::String(text) => text.split('_').next()?.parse().ok(),
-        other => other.as_i64(),
+        other => number_of(other),
     }
 }
 

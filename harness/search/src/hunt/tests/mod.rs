@@ -312,7 +312,7 @@ fn an_unresolved_crash_is_kept_and_fails_the_hunt_unless_it_is_known() {
     let allowed = json!({"excused": excused("is_allowed")});
     let (record, text, _) = hunt(&[], 1, &[allowed.clone(), allowed]);
     assert!(
-        record.exit_code == exit::VALID && text.contains("allowed 2 times: node crashed: panic"),
+        record.exit_code == exit::VALID && text.contains("Allowed 2 times: node crashed: panic"),
         "{text}"
     );
 }

@@ -1,13 +1,14 @@
 //! Every rule of the verdict, on stored observations.
 
+mod incidents;
+
 use perjury_checker::{Finding, Verdict, Witness};
 use perjury_nemesis::{Node, stream};
 use perjury_verdict::load::LoadSample;
 use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
 use perjury_verdict::{
-    Circumstance, DiskConflict, DiskConflictKind, Doubt, DoubtKind, ExcuseKind, Failure, HarnessError,
-    HarnessErrorKind, Incident, Observations, Outage, ResendCounts, RunOutcome, Summary, UnreadableResponses,
-    VerdictRecord, decide, describe_rules, output,
+    DiskConflict, DiskConflictKind, Doubt, DoubtKind, ExcuseKind, Failure, HarnessError, HarnessErrorKind,
+    Observations, Outage, RunOutcome, Summary, UnreadableResponses, decide, describe_rules,
 };
 use perjury_workloads::{Gap, GapKind};
 use rand::seq::IndexedRandom;
@@ -275,133 +276,6 @@ const DOUBT_CASES: &[(ExcuseKind, Change, Change)] = &[
     }),
 ];
 
-/// Each circumstance with its rule, and the outcome of an exit with a code and of a segmentation fault.
-const INCIDENT_CASES: [(Circumstance, ExcuseKind, [RunOutcome; 2]); 6] = {
-    use RunOutcome::*;
-    [
-        (
-            Circumstance::ServiceFault,
-            ExcuseKind::LostStore,
-            [Valid, Invalid],
-        ),
-        (Circumstance::CrashingFault, ExcuseKind::MayCrash, [Valid, Valid]),
-        (Circumstance::FixedKeys, ExcuseKind::FixedKeys, [Valid, Valid]),
-        (
-            Circumstance::StartedAlone,
-            ExcuseKind::StartedAlone,
-            [Valid, Unknown],
-        ),
-        (
-            Circumstance::DisturbedRestart,
-            ExcuseKind::DisturbedRestart,
-            [Valid, Valid],
-        ),
-        (
-            Circumstance::OtherRestart,
-            ExcuseKind::OtherRestart,
-            [Unknown, Unknown],
-        ),
-    ]
-};
-
-fn record_of(run: &Observations) -> VerdictRecord {
-    let valid = vec![Finding::new("set", Verdict::Valid, String::new(), "")];
-    decide(run, valid.into()).to_record(run, "", Default::default())
-}
-
-#[test]
-fn an_exit_is_counted_as_allowed_or_unresolved_or_else_is_a_violation() {
-    for (circumstance, kind, outcomes) in INCIDENT_CASES {
-        for (ending, expected) in [
-            output::Ending::Code(1),
-            output::Ending::Signal("SIGSEGV".to_owned()),
-        ]
-        .into_iter()
-        .zip(outcomes)
-        {
-            let exit = output::Exit {
-                node: Node(1),
-                program: "n1".to_owned(),
-                name: output::CrashName::of(&ending, "", ""),
-                is_memory_fault: ending.is_memory_fault(""),
-                ending,
-            };
-            let mut run = healthy();
-            run.incidents = vec![Incident::of_exit(circumstance, &exit, 1, String::new()); 3];
-            let record = record_of(&run);
-            let allowed: u64 = record.allowed_failures().values().sum();
-            assert_eq!(
-                (
-                    record.outcome,
-                    allowed == 3,
-                    record.unresolved_failures().is_empty()
-                ),
-                (
-                    expected,
-                    expected == RunOutcome::Valid,
-                    expected != RunOutcome::Unknown
-                ),
-                "{circumstance:?} {exit:?}"
-            );
-            assert!(exit.is_memory_fault || record.excused[0].excuse == kind);
-        }
-    }
-}
-
-#[test]
-fn an_excused_anomaly_or_crash_is_unresolved_unless_the_image_is_known_to_be_wrong() {
-    let unresolved = CASES
-        .iter()
-        .chain(DISK_CASES)
-        .chain(DOUBT_CASES)
-        .filter(|(_, failure, fact)| {
-            !record_of(&observe(&[*failure, *fact]))
-                .unresolved_failures()
-                .is_empty()
-        });
-    use ExcuseKind::*;
-    assert_eq!(
-        Vec::from_iter(unresolved.map(|case| case.0)),
-        [
-            MayBeFollower,
-            SameWhenHealthy,
-            NeverWorked,
-            LeaderReads,
-            PartlyRecovered,
-            OutsideDisk,
-            CommandInterrupted,
-            DaemonKilled,
-            SharedSlots,
-            OldMessages,
-            DoubtfulImage,
-            NotRepeated
-        ]
-    );
-}
-
-#[test]
-fn idempotence_needs_resends_and_some_after_a_restart() {
-    for (answered, has_restart, after_restart, is_valid) in [
-        (0, false, 0, false),
-        (1, false, 0, true),
-        (9, true, 0, false),
-        (9, true, 1, true),
-    ] {
-        let mut run = healthy();
-        run.resends = Some(ResendCounts {
-            answered,
-            after_restart,
-            has_restart,
-        });
-        assert_eq!(
-            record_of(&run).outcome == RunOutcome::Valid,
-            is_valid,
-            "{:?}",
-            run.resends
-        );
-    }
-}
-
 #[test]
 fn a_disk_error_is_a_harness_error_whatever_else_failed() {
     for (kind, failure, _) in CASES.iter().chain(DISK_CASES) {
@@ -455,10 +329,12 @@ fn each_excuse_applies_and_keeps_the_kind_and_counterexample_of_its_failure() {
             .chain(DISK_CASES)
             .chain(DOUBT_CASES)
             .map(|case| case.0);
-        // The runner's tests have these two.
-        let mut kinds = kinds
-            .chain(INCIDENT_CASES.map(|case| case.1))
-            .chain([ExcuseKind::AbsentKey, ExcuseKind::Follower]);
+        // The runner's tests have these.
+        let mut kinds = kinds.chain(incidents::INCIDENT_CASES.map(|case| case.1)).chain([
+            ExcuseKind::AbsentKey,
+            ExcuseKind::FullStore,
+            ExcuseKind::Follower,
+        ]);
         assert!(kinds.any(|kind| json!(kind) == name), "{name} has no case");
     }
 }

@@ -1,0 +1,106 @@
+//! A series of requests after the faults, and when it shows that a node serves as well as it did.
+
+use perjury_checker::Key;
+use perjury_nemesis::Node;
+
+/// A series has to reach this part of the earlier share of successes.
+const TOLERANCE: f64 = 0.75;
+
+/// After a failure, it has to get this far ahead. A node that serves half of its former share practically never does.
+const LEAD: f64 = 24.0;
+
+/// Where the requests of a series go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Target {
+    /// A node that has to serve them.
+    Node,
+    /// The leader of the key. A request has failed once every node has failed it.
+    Leader,
+    /// A node that may reject them, but not with a new server error.
+    Follower,
+}
+
+/// The requests of one function.
+#[derive(Debug)]
+pub(crate) struct Series {
+    pub f: String,
+    pub node: Node,
+    pub target: Target,
+    pub earlier_share: f64,
+    /// Whether it ends at its first success, because more could fill the store or empty it.
+    pub needs_one: bool,
+    pub served: u64,
+    pub requests: u64,
+    /// The successes beyond those that the failures call for, since the worst point.
+    lead: f64,
+    /// While it looks for the leader: the key, and the number of nodes that have failed it.
+    pub search: Option<(Key, u16)>,
+    pub error: String,
+    /// When the next request is due; `None` while one is in flight.
+    pub due_ns: Option<u64>,
+    /// The client of its last request.
+    pub client: usize,
+}
+
+impl Series {
+    pub fn new(f: &str, node: Node, target: Target, earlier_share: f64, needs_one: bool) -> Self {
+        Series {
+            f: f.to_owned(),
+            node,
+            target,
+            earlier_share,
+            needs_one,
+            served: 0,
+            requests: 0,
+            lead: 0.0,
+            search: None,
+            error: String::new(),
+            due_ns: Some(0),
+            client: 0,
+        }
+    }
+
+    /// Counts the result of a request for `key`, in a cluster of this size.
+    pub fn count(&mut self, key: &Key, error: Option<&str>, nodes: u16) {
+        let failed = self.search.take().map_or(0, |(_, failed)| failed) + 1;
+        if let Some(error) = error {
+            // The other nodes may only say that they do not lead.
+            if failed == 1 {
+                error.clone_into(&mut self.error);
+            }
+            if self.target == Target::Leader {
+                self.node = Node(self.node.0 % nodes + 1);
+                if failed < nodes {
+                    self.search = Some((key.clone(), failed));
+                    return;
+                }
+            }
+        }
+        let share = TOLERANCE * self.earlier_share;
+        let change = if error.is_none() {
+            1.0
+        } else {
+            -share / (1.0 - share)
+        };
+        self.lead = (self.lead + change).max(0.0);
+        (self.served, self.requests) = (self.served + u64::from(error.is_none()), self.requests + 1);
+    }
+
+    pub fn is_flawless(&self) -> bool {
+        self.served == self.requests
+    }
+
+    /// Whether it can end. Without a failure, that takes `enough` requests.
+    pub fn has_passed(&self, enough: u64) -> bool {
+        match self.is_flawless() {
+            _ if self.needs_one => self.served > 0,
+            true => self.served >= enough,
+            false => self.lead >= LEAD * self.earlier_share,
+        }
+    }
+
+    /// Whether it has failed, if its time is up.
+    pub fn is_worse(&self) -> bool {
+        (self.served as f64) < TOLERANCE * self.earlier_share * self.requests.max(1) as f64
+    }
+}

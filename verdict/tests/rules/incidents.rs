@@ -1,0 +1,132 @@
+//! What a run or a search may pass with: incidents, unresolved failures and resends.
+
+use perjury_verdict::{Circumstance, Incident, ResendCounts, VerdictRecord, output};
+
+use super::*;
+
+/// Each circumstance with its rule, and the outcome of an exit with a code and of a segmentation fault.
+pub const INCIDENT_CASES: [(Circumstance, ExcuseKind, [RunOutcome; 2]); 6] = {
+    use RunOutcome::*;
+    [
+        (
+            Circumstance::ServiceFault,
+            ExcuseKind::LostStore,
+            [Valid, Invalid],
+        ),
+        (Circumstance::CrashingFault, ExcuseKind::MayCrash, [Valid, Valid]),
+        (Circumstance::FixedKeys, ExcuseKind::FixedKeys, [Valid, Valid]),
+        (
+            Circumstance::StartedAlone,
+            ExcuseKind::StartedAlone,
+            [Valid, Unknown],
+        ),
+        (
+            Circumstance::DisturbedRestart,
+            ExcuseKind::DisturbedRestart,
+            [Valid, Valid],
+        ),
+        (
+            Circumstance::OtherRestart,
+            ExcuseKind::OtherRestart,
+            [Unknown, Unknown],
+        ),
+    ]
+};
+
+fn record_of(run: &Observations) -> VerdictRecord {
+    let valid = vec![Finding::new("set", Verdict::Valid, String::new(), "")];
+    decide(run, valid.into()).to_record(run, "", Default::default())
+}
+
+#[test]
+fn an_exit_is_counted_as_allowed_or_unresolved_or_else_is_a_violation() {
+    for (circumstance, kind, outcomes) in INCIDENT_CASES {
+        for (ending, expected) in [
+            output::Ending::Code(1),
+            output::Ending::Signal("SIGSEGV".to_owned()),
+        ]
+        .into_iter()
+        .zip(outcomes)
+        {
+            let exit = output::Exit {
+                node: Node(1),
+                program: "n1".to_owned(),
+                name: output::CrashName::of(&ending, "", ""),
+                is_memory_fault: ending.is_memory_fault(""),
+                ending,
+            };
+            let mut run = healthy();
+            run.incidents = vec![Incident::of_exit(circumstance, &exit, 1, String::new()); 3];
+            let record = record_of(&run);
+            let allowed: u64 = record.allowed_failures().values().sum();
+            assert_eq!(
+                (
+                    record.outcome,
+                    allowed == 3,
+                    record.unresolved_failures().is_empty()
+                ),
+                (
+                    expected,
+                    expected == RunOutcome::Valid,
+                    expected != RunOutcome::Unknown
+                ),
+                "{circumstance:?} {exit:?}"
+            );
+            assert!(exit.is_memory_fault || record.excused[0].excuse == kind);
+        }
+    }
+}
+
+#[test]
+fn an_excused_anomaly_or_crash_is_unresolved_unless_the_image_is_known_to_be_wrong() {
+    let unresolved = CASES
+        .iter()
+        .chain(DISK_CASES)
+        .chain(DOUBT_CASES)
+        .filter(|(_, failure, fact)| {
+            !record_of(&observe(&[*failure, *fact]))
+                .unresolved_failures()
+                .is_empty()
+        });
+    use ExcuseKind::*;
+    assert_eq!(
+        Vec::from_iter(unresolved.map(|case| case.0)),
+        [
+            MayBeFollower,
+            SameWhenHealthy,
+            NeverWorked,
+            LeaderReads,
+            PartlyRecovered,
+            OutsideDisk,
+            CommandInterrupted,
+            DaemonKilled,
+            SharedSlots,
+            OldMessages,
+            DoubtfulImage,
+            NotRepeated
+        ]
+    );
+}
+
+#[test]
+fn idempotence_needs_resends_and_some_after_a_restart() {
+    for (answered, has_restart, after_restart, is_valid) in [
+        (0, false, 0, false),
+        (1, false, 0, true),
+        (9, true, 0, false),
+        (9, true, 1, true),
+    ] {
+        let mut run = healthy();
+        run.resends = Some(ResendCounts {
+            answered,
+            after_restart,
+            has_restart,
+        });
+        assert_eq!(
+            record_of(&run).outcome == RunOutcome::Valid,
+            is_valid,
+            "{:?}",
+            run.resends
+        );
+    }
+}
