@@ -96,9 +96,7 @@ impl<'h> FinalReads<'h> {
                 "an older value"
             },
         );
-        let source = sources()
-            .filter(|one| written(one) == Some(&read.completion.value))
-            .last();
+        let source = sources().rfind(|one| written(one) == Some(&read.completion.value));
         let core = Vec::from_iter(source.into_iter().chain([lost, read]));
         let mut story = words::describe_operations(core.iter().copied());
         story.push(words::capitalize(&sentence));

@@ -142,6 +142,8 @@ pub struct QuietOperations {
     pub all: (u64, u64),
     /// The same without the time from each heal to the first successful write.
     pub settled: (u64, u64),
+    /// In how many seconds any of them failed.
+    pub failing_seconds: u64,
     /// The error of the last one that failed.
     pub error: String,
     /// The functions that had succeeded, and then kept failing to the end while others succeeded.

@@ -174,7 +174,14 @@ impl Exchange {
 
     /// Whether the node reported an error of its own that is neither temporary nor classified by the file, such as HTTP's 500.
     pub fn is_server_error(&self) -> bool {
-        self.ending == Ending::Info && self.contact == Contact::Responded && self.status() >= Some(500)
+        self.may_be_server_error() && self.status().is_some()
+    }
+
+    /// The same, or such an error without a status code.
+    pub fn may_be_server_error(&self) -> bool {
+        self.ending == Ending::Info
+            && self.contact == Contact::Responded
+            && self.status().is_none_or(|status| status >= 500)
     }
 
     /// Whether the node served it. A failed precondition is a result too.
@@ -201,10 +208,16 @@ impl Exchange {
     }
 
     /// Whether it is a rejection that differs from `other` at most in its message.
-    pub fn has_form_of(&self, other: &Exchange) -> bool {
+    fn has_form_of(&self, other: &Exchange) -> bool {
         self.may_be_rejection()
             && (self.ending, self.contact, self.status()) == (other.ending, other.contact, other.status())
             && (self.has_response() || self.is_as_fast_as(other))
+    }
+
+    /// The same, where the first word stands for a missing status code.
+    pub fn has_code_of(&self, other: &Exchange) -> bool {
+        self.has_form_of(other)
+            && (self.status().is_some() || self.error_words().next() == other.error_words().next())
     }
 
     /// Whether it is the same rejection as `other`.

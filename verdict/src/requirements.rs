@@ -137,7 +137,7 @@ pub(crate) static REQUIREMENTS: [Requirement; 10] = [
                     let own = requests.exchanges.iter().filter(|one| one.f.as_ref() == Some(f));
                     let last = own
                         .max_by_key(|one| one.last_at)
-                        .filter(|one| one.is_server_error())?;
+                        .filter(|one| one.may_be_server_error())?;
                     Some(format!(
                         "{f} stopped succeeding, although other operations went on: {}",
                         last.error
@@ -150,7 +150,7 @@ pub(crate) static REQUIREMENTS: [Requirement; 10] = [
         },
     },
     Requirement {
-        needs: "Most operations succeeded while no fault was active, not counting aborts, rejections by followers, and the time to recover. With that time, a quarter did.",
+        needs: "Most operations succeeded while no fault was active, not counting aborts, rejections by followers, and the time to recover. With that time, a quarter did, unless they failed for less than 5 s.",
         gap: GapKind::MostlyFailing,
         needs_complete_run: false,
         missing: |run| {
@@ -160,8 +160,10 @@ pub(crate) static REQUIREMENTS: [Requirement; 10] = [
             let is_bad = |(succeeded, failed): (u64, u64), factor| {
                 failed >= MIN_FAILURES && failed > factor * succeeded
             };
+            // One election can take most of a short run.
             let counts = [(quiet.all, 3), (quiet.settled, 1)]
                 .into_iter()
+                .skip(usize::from(quiet.failing_seconds < 5))
                 .find(|(counts, factor)| is_bad(*counts, *factor));
             Vec::from_iter(counts.map(|((succeeded, failed), _)| {
                 let (failed, all) = (count(failed), count(failed + succeeded));

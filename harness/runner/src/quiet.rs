@@ -1,6 +1,6 @@
 //! Counts how an external system served while no fault was active.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use perjury_checker::{Function, Operation, Outcome};
@@ -95,20 +95,23 @@ impl FinishedTest {
         let settled = Vec::from_iter(all.iter().copied().filter(|one| !overlaps(one, &recoveries)));
         let error = |one: &Operation| one.completion.error.as_deref().unwrap_or_default().to_owned();
         let functions = self.coverage.functions.keys().cloned();
+        let failed = all.iter().filter(|one| !is_served(one));
         let quiet = QuietOperations {
             all: count(&all),
             settled: count(&settled),
+            failing_seconds: BTreeSet::from_iter(failed.map(|one| one.invoked.time / INTERVAL_NS)).len()
+                as u64,
             error: all
                 .iter()
                 .rfind(|one| !is_served(one))
                 .map(|one| error(one))
                 .unwrap_or_default(),
             stopped: functions
-                .filter(|f| find_stop(&all, |one| one.f.name() == f).is_some())
+                .filter(|f| find_stop(&settled, |one| one.f.name() == f).is_some())
                 .collect(),
         };
         let creates = |one: &Operation| one.f == Function::Write && one.key.as_ref().is_some_and(is_fresh);
-        let full = find_stop(&all, creates)
+        let full = find_stop(&settled, creates)
             .map(|last| format!("the last writes of fresh keys failed with {}", error(last)));
         self.incidents
             .extend(full.map(|text| Incident::of_request(Circumstance::FullStore, text)));

@@ -35,6 +35,8 @@ pub(crate) struct Series {
     lead: f64,
     /// While it looks for the leader: the key, and the number of nodes that have failed it.
     pub search: Option<(Key, u16)>,
+    /// After a refusal: the node that gets the next request, to show whether it would refuse too.
+    pub peer: Option<Node>,
     pub error: String,
     /// When the next request is due; `None` while one is in flight.
     pub due_ns: Option<u64>,
@@ -54,6 +56,7 @@ impl Series {
             requests: 0,
             lead: 0.0,
             search: None,
+            peer: None,
             error: String::new(),
             due_ns: Some(0),
             client: 0,
@@ -84,6 +87,21 @@ impl Series {
         };
         self.lead = (self.lead + change).max(0.0);
         (self.served, self.requests) = (self.served + u64::from(error.is_none()), self.requests + 1);
+    }
+
+    /// Counts a definite failure that the store's state may explain. It does, unless another of these nodes then serves.
+    pub fn count_refusal(&mut self, error: &str, nodes: &[Node]) {
+        error.clone_into(&mut self.error);
+        let mut peers = nodes.iter().copied().filter(|node| *node != self.node);
+        self.peer = peers.next().filter(|_| self.target == Target::Node);
+        if self.peer.is_none() {
+            self.count_at_peer(false);
+        }
+    }
+
+    pub fn count_at_peer(&mut self, has_served: bool) {
+        self.peer = None;
+        (self.served, self.requests) = (self.served + u64::from(!has_served), self.requests + 1);
     }
 
     pub fn is_flawless(&self) -> bool {

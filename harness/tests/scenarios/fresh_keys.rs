@@ -45,9 +45,9 @@ pub fn rows() -> [Row; 11] {
         fixed("ignores-others", "if key[:1] != 'k' and body: kind = 'health'\n        $0"),
         fixed("maps-others", "if key[:1] != 'k': key = 'k0'\n        $0"),
         fixed("rejects-others", "if key[:1] != 'k' and body: return self.send_error(400)\n        $0"),
-        row("declared", VALID, "").edits("store.toml", r"\[node\]", "$0\nfixed_keys = true").edits("store.py", r#"if kind == "health""#, CRASHES).prints("No violations found[^\n]*\n  ✓"),
+        row("declared", VALID, "").edits("store.toml", r"\[node\]", "$0\nfixed_keys = true").widens("store.py", r#"if kind == "health""#, CRASHES).prints("No violations found[^\n]*\n  ✓"),
         row("required", Invalid("^node crashed"), "--fresh-keys on").edits("store.py", r#"if kind == "health""#, CRASHES),
-        row("auto", VALID, "--keys 3 --fresh-keys auto").edits("store.py", r#"if kind == "health""#, CRASHES).prints("(?s)Allowed \\d+ times: node crashed.*--fresh-keys auto"),
+        row("auto", VALID, "--keys 3 --fresh-keys auto").edits("store.py", r#"if kind == "health""#, CRASHES).prints("(?s)Allowed \\d+ times?: node crashed.*--fresh-keys auto"),
         fixed("crashes", CRASHES),
     ]
 }
@@ -72,9 +72,9 @@ fn late_failure(sandbox: &Sandbox, statement: &str, pattern: &str) -> Result<(),
     // The store acknowledges the writes, so its keys are not fixed.
     let code = format!("if key[:3] == 'new' and not body: {statement}\n        $0");
     sandbox.edit("store.py", r#"if kind == "health""#, &code)?;
-    sandbox
-        .perjury(&format!("test {STORE} -t 2s --recovery-limit 3s"))?
-        .expect(1, &[pattern])
+    let outcome = sandbox.perjury(&format!("test {STORE} -t 2s --recovery-limit 3s"))?;
+    let is_excused = outcome.output.contains("The control node was overloaded");
+    outcome.expect(if is_excused { 2 } else { 1 }, &[pattern])
 }
 
 /// A replay has fresh keys only if its record says so, which those of earlier versions do not.

@@ -22,7 +22,7 @@ start = """python3 {{ shared }}/store.py {{ http.listen.host }} {{ http.listen.p
 do = "sh -c 'touch {{ shared }}/x; rm {{ shared }}/x'"
 
 [fault.edit]
-do = "sh -c 'date >> {{ folder }}/notes.txt'"
+do = "sh -c 'date >> notes.txt'"
 
 [fault.failing]
 do = "false"

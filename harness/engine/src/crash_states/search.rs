@@ -212,7 +212,7 @@ impl Search<'_> {
         let is_better = self
             .unconfirmed
             .as_ref()
-            .is_none_or(|(_, was_unresolved)| is_unresolved > *was_unresolved);
+            .is_none_or(|(_, was_unresolved)| is_unresolved && !was_unresolved);
         if is_better && failing.attempt.has_open_failure() {
             self.unconfirmed = Some((
                 Finding::new(&self.restarter, run, failing, first_crash),

@@ -179,7 +179,7 @@ impl Runner {
             (series.due_ns, series.client) = (None, client);
             comparison.next_ns = self.now_ns + self.pause_after(series);
             self.timers.set(comparison.next_ns, Timer::Final);
-            sent.push((client, call, series.node));
+            sent.push((client, call, series.peer.unwrap_or(series.node)));
             true
         });
         if comparison.series.is_empty() {
@@ -242,14 +242,16 @@ impl Runner {
             let series = &mut comparison.series[position];
             let is_legal = |error: &str| match series.target {
                 Target::Follower => self.accepts_follower(series),
-                // A queue may be full.
-                _ => {
-                    error == PRECONDITION_FAILED
-                        || series.needs_one && end.outcome == Outcome::Fail && f != "delete"
-                }
+                _ => error == PRECONDITION_FAILED,
             };
             let error = end.error.as_deref().filter(|error| !is_legal(error));
-            series.count(&request.call.key, error, self.options.nodes);
+            // A queue may be full.
+            let is_refusal = series.needs_one && end.outcome == Outcome::Fail && f != "delete";
+            match error {
+                _ if series.peer.is_some() => series.count_at_peer(error.is_none()),
+                Some(error) if is_refusal => series.count_refusal(error, &self.serving_nodes()),
+                _ => series.count(&request.call.key, error, self.options.nodes),
+            }
             let due_ns = self.now_ns + if series.is_flawless() { 0 } else { PAUSE_NS };
             series.due_ns = Some(due_ns);
             self.timers.set(due_ns, Timer::Final);
@@ -270,7 +272,7 @@ impl Runner {
         let all = self.seen.requests.of(Stage::Comparison);
         let own = all.filter(|one| one.node == series.node && one.f.as_ref() == Some(&series.f));
         own.max_by_key(|one| one.last_at)
-            .filter(|one| one.is_server_error())
+            .filter(|one| one.may_be_server_error())
     }
 
     /// Whether a follower's last response may be that of a healthy one.
@@ -294,14 +296,14 @@ impl Runner {
         may_have_leader
             || early
                 .chain(requests.of(Stage::Healthy))
-                .any(|one| error.has_form_of(one))
+                .any(|one| error.has_code_of(one))
     }
 
     fn note_server_error(&mut self, series: &Series) {
         let is_noted = |one: &Incident| one.circumstance == Circumstance::Follower;
         if let Some(error) = self
             .last_server_error(series)
-            .filter(|_| !self.seen.incidents.iter().any(is_noted))
+            .filter(|error| error.is_server_error() && !self.seen.incidents.iter().any(is_noted))
         {
             let text = format!(
                 "{} rejects {} requests with {}",

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use perjury_nemesis::{Node, stream};
-use perjury_runner::{Failure, PROBE_KEY, exit};
+use perjury_runner::{Answer, Failure, PROBE_KEY, exit};
 use perjury_verdict::ExcuseKind;
 use perjury_workloads::GapKind;
 use rand::RngExt;
@@ -71,8 +71,11 @@ fn a_run_that_mostly_fails_without_a_fault_is_not_valid_unless_followers_reject(
         };
         scenario.run(|now_ms, _| failing.contains(&now_ms).then(|| unknown("500")))
     };
-    // A slow recovery may take most of the time, but not all.
-    assert_eq!(verdict_of(&run(2_000, 1_000..4_200)).exit_code, exit::VALID);
+    // One slow recovery may take most of a short run.
+    assert_eq!(
+        verdict_of(&run(2_000, 1_000..END_MS - 100)).exit_code,
+        exit::VALID
+    );
     assert_only_gap(&run(2_000, 500..END_MS), GapKind::MostlyFailing);
     assert_only_gap(&run(1_100, 2_000..END_MS), GapKind::MostlyFailing);
 
@@ -128,18 +131,44 @@ fn each_key_may_have_its_own_leader_and_a_leader_may_shed_load() {
 
 #[test]
 fn a_follower_that_serves_reads_must_not_reject_writes_with_a_new_server_error() {
-    let run = |error| {
+    let run = |healthy, error| {
         Scenario::default().run(|now_ms, attempt| {
             let error = if now_ms > 2_000 && attempt.node == Node(2) {
                 error
             } else {
-                "421 not leader"
+                healthy
             };
             (attempt.call.writes() && attempt.node != Node(1)).then(|| unknown(error))
         })
     };
-    assert_eq!(verdict_of(&run("409 ask another node")).exit_code, exit::VALID);
-    assert_only_gap(&run("500 log is corrupt"), GapKind::LastingErrors);
+    for (healthy, legal, broken) in [
+        ("421 not leader", "409 ask another node", "500 log is corrupt"),
+        ("READONLY replica", "READONLY try later", "ERR log is corrupt"),
+    ] {
+        assert_eq!(verdict_of(&run(healthy, legal)).exit_code, exit::VALID);
+        assert_only_gap(&run(healthy, broken), GapKind::LastingErrors);
+    }
+}
+
+#[test]
+fn a_queue_may_refuse_messages_but_not_only_at_one_node() {
+    for (refusing, expected) in [(1..4, exit::VALID), (3..4, exit::VIOLATION)] {
+        let scenario = Scenario {
+            workload: "queue",
+            ..Scenario::default()
+        };
+        let finished = scenario.run(|now_ms, attempt| {
+            let refuses =
+                now_ms > END_MS && attempt.call.f.name() == "enqueue" && refusing.contains(&attempt.node.0);
+            refuses.then(|| Answer::Failed {
+                error: "full".into(),
+                observed: None,
+                version: None,
+            })
+        });
+        let verdict = verdict_of(&finished);
+        assert_eq!(verdict.exit_code, expected, "{verdict:?}");
+    }
 }
 
 #[test]

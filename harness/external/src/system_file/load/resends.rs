@@ -33,11 +33,13 @@ const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const IMPATIENT_SHARE: f64 = 0.15;
 const IMPATIENT_WAITS_MS: [u64; 4] = [0, 1, 5, 25];
 
-/// How many operations are remembered, and how many of them are sent again after a restart. Of the acknowledged ones those
-/// are the oldest, since a resend would hide the loss of a recent one.
+/// How many operations are remembered, and how many of them are sent again after a restart.
 const REMEMBERED: usize = 64;
 const LATE_INDETERMINATE: usize = 8;
 const LATE_ACKNOWLEDGED: usize = 3;
+
+/// A resend repairs a loss. So at most one in this many acknowledged operations is resent, and neither the oldest nor the newest.
+const ACKNOWLEDGED_PER_RESEND: usize = 5;
 
 /// The idempotent operations in progress.
 #[derive(Debug)]
@@ -180,7 +182,7 @@ impl Resends {
         let count = if self.may_lose_writes {
             0
         } else {
-            LATE_ACKNOWLEDGED
+            LATE_ACKNOWLEDGED.min(self.acknowledged.len() / ACKNOWLEDGED_PER_RESEND)
         };
         let indeterminate = self.indeterminate.iter().take(LATE_INDETERMINATE);
         let restart = Restart {
@@ -189,6 +191,7 @@ impl Resends {
             requests: self
                 .acknowledged
                 .iter()
+                .skip(self.acknowledged.len() / 4)
                 .take(count)
                 .chain(indeterminate)
                 .cloned()
@@ -277,10 +280,8 @@ impl Resends {
     /// Takes the response to any request. Returns the result of its operation, once that has one.
     pub(crate) fn on_response(&mut self, mut response: Response, now: Instant) -> Option<Response> {
         // A driver need not say whether its node has responded.
-        let is_answered = response.ok
-            || response
-                .responded
-                .unwrap_or(response.fail.as_deref().is_some_and(|why| !is_unsent(why)));
+        let was_sent = !response.fail.as_deref().is_some_and(is_unsent);
+        let is_answered = response.ok || response.responded.unwrap_or(was_sent);
         let is_late = self.late.remove(&response.id).is_some();
         let is_resend = self
             .in_flight
@@ -307,7 +308,8 @@ impl Resends {
         }
         if let Some(success) = operation.success.take() {
             // The client has to learn that its session may have ended.
-            let is_lost = self.keeps_sessions && !is_answered;
+            let is_lost = self.keeps_sessions
+                && (!is_answered || response.info.is_some() && response.responded.is_none());
             (response.fail, response.info) = (None, response.info.take().or(response.fail.take()));
             return self.finish(id, if is_lost { response } else { success });
         }
@@ -416,15 +418,16 @@ mod tests {
 
     #[test]
     fn a_restart_is_followed_by_resends_that_change_no_result() {
-        for (phase, may_lose_writes, expected) in [
-            (Phase::Main, false, &["ok", "info"][..]),
-            (Phase::Main, true, &["info"]),
-            (Phase::Recover, false, &["ok"]),
-            (Phase::Final, false, &[]),
+        for (phase, may_lose_writes, acknowledged, expected) in [
+            (Phase::Main, false, 5, &["ok", "info"][..]),
+            (Phase::Main, false, 4, &["info"]),
+            (Phase::Main, true, 5, &["info"]),
+            (Phase::Recover, false, 5, &["ok"]),
+            (Phase::Final, false, 5, &[]),
         ] {
             let (mut resends, now) = (Resends::new(1, false, may_lose_writes), Instant::now());
             resends.phase = Phase::Main;
-            for (id, name) in (1..).zip(["ok", "info", "fail"]) {
+            for (id, name) in (1..).zip(std::iter::repeat_n("ok", acknowledged).chain(["info", "fail"])) {
                 let request_id = Some(name.to_owned());
                 resends.begin(
                     Request {
