@@ -1,6 +1,6 @@
 //! After the faults, each node has to serve each request about as well as before.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
 use perjury_nemesis::{Node, stream};
@@ -157,10 +157,11 @@ fn a_queue_may_refuse_messages_but_not_only_at_one_node() {
             workload: "queue",
             ..Scenario::default()
         };
+        let has_room = Cell::new(true);
         let finished = scenario.run(|now_ms, attempt| {
             let refuses =
                 now_ms > END_MS && attempt.call.f.name() == "enqueue" && refusing.contains(&attempt.node.0);
-            refuses.then(|| Answer::Failed {
+            (refuses && (refusing.len() == 1 || !has_room.replace(false))).then(|| Answer::Failed {
                 error: "full".into(),
                 observed: None,
                 version: None,
