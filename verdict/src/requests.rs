@@ -276,6 +276,30 @@ impl Requests {
         (old.last_at, old.error) = (new.last_at, new.error);
     }
 
+    /// Whether a node rejects a request at once, has done so only since it was down, and no node has served it since.
+    /// A quota would be reached at another time.
+    pub(crate) fn stopped_at_restart(&self, error: &Exchange) -> bool {
+        let same = self.exchanges.iter().filter(|one| one.is_same_request(error));
+        let served_at = same
+            .clone()
+            .filter(|one| one.is_served())
+            .map(|one| one.last_at)
+            .max();
+        let mut failed = same.filter(|one| one.node == error.node && !one.is_served() && one.is_prompt());
+        let rejected_at = failed
+            .clone()
+            .filter(|one| one.contact == Contact::Responded)
+            .map(|one| one.first_at)
+            .min();
+        error.contact == Contact::Responded
+            && error.is_prompt()
+            && failed.any(|one| {
+                one.contact == Contact::NoResponse
+                    && served_at < Some(one.last_at)
+                    && Some(one.last_at) < rejected_at
+            })
+    }
+
     /// The requests of a stage.
     pub fn of(&self, stage: Stage) -> impl Iterator<Item = &Exchange> + Clone {
         self.exchanges.iter().filter(move |one| one.stage == stage)

@@ -23,7 +23,7 @@ pub(crate) struct Requirement {
     pub missing: fn(&Observations) -> Vec<String>,
 }
 
-pub(crate) static REQUIREMENTS: [Requirement; 10] = [
+pub(crate) static REQUIREMENTS: [Requirement; 11] = [
     Requirement {
         needs: "At most about a tenth of a function's responses are unreadable, and none because of a mistake in the system file.",
         gap: GapKind::UnreadableResponses,
@@ -101,6 +101,32 @@ pub(crate) static REQUIREMENTS: [Requirement; 10] = [
         missing: |run| {
             let nodes = nodes_of(run).filter(|_| run.test.is_stateless_service && !run.test.is_short);
             nodes.filter_map(|node| never_served(run, node)).collect()
+        },
+    },
+    Requirement {
+        needs: "Each [equivalent request](../guides/load.md#equivalent-requests) that was often rejected also succeeded.",
+        gap: GapKind::TooFewOperations,
+        needs_complete_run: true,
+        missing: |run| {
+            let all = run.requests.exchanges.iter();
+            let errors = run.requests.of(Stage::Main).filter(|one| one.may_be_rejection());
+            let lines = errors.filter_map(|error| {
+                let same = all.clone().filter(|one| one.is_same_request(error));
+                let rejections: u64 = same
+                    .clone()
+                    .filter(|one| one.may_be_rejection())
+                    .map(|one| one.count)
+                    .sum();
+                let is_untested = rejections >= MIN_FAILURES / 2
+                    && !same.clone().any(Exchange::is_served)
+                    && all.clone().any(|one| one.f == error.f && one.is_served());
+                let (f, number) = (error.f.as_ref().filter(|_| is_untested)?, error.variant + 1);
+                Some(format!(
+                    "equivalent request {number} of {f} never succeeded: {}",
+                    error.error
+                ))
+            });
+            lines.take(1).collect()
         },
     },
     Requirement {

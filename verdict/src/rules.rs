@@ -51,6 +51,13 @@ impl Excuse {
     pub fn leaves_unresolved(&self, suspect: &Suspect<'_>) -> bool {
         use ExcuseKind::*;
         match self.kind {
+            // Slowness hardly explains a node that keeps reporting an error of its own at once.
+            Overload => suspect.own_attempts().any(|one| {
+                let half_ns = suspect.run.test.recovery_limit_ms.saturating_mul(500_000);
+                one.is_server_error()
+                    && one.is_prompt()
+                    && one.last_at.saturating_sub(one.first_at) >= half_ns
+            }),
             _ if !matches!(self.effect, Effect::Gap(_)) => false,
             IncompleteImage => false,
             DoubtfulImage | NotRepeated | OtherRestart | PartlyRecovered => true,
@@ -462,12 +469,14 @@ static EXCUSES: [Excuse; 28] = [
     Excuse {
         kind: ExcuseKind::LargeValues,
         covers: &[FinalReads, LastWrite, Degraded],
-        when: "Values exceed 4 KiB, and there is no lasting error for a result of a size that was served before.",
+        when: "Values exceed 4 KiB, there is no lasting error for a result of a size that was served before, and writes did not stop at a restart.",
         effect: NOT_SHOWN,
         applies: |it| {
             reason(
                 it.run.test.value_size > SMALL_VALUE_SIZE
-                    && !it.lasting_errors().any(|one| one.is_known_size),
+                    && !it.lasting_errors().any(|one| one.is_known_size)
+                    && !(it.class == LastWrite
+                        && it.all_attempts(|one| it.run.requests.stopped_at_restart(one))),
                 "large values may be the cause, so lower --value-size or raise --request-timeout",
             )
         },

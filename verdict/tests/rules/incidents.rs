@@ -96,6 +96,7 @@ fn an_excused_anomaly_or_crash_is_unresolved_unless_the_image_is_known_to_be_wro
             SameWhenHealthy,
             NeverWorked,
             LeaderReads,
+            Overload,
             PartlyRecovered,
             OutsideDisk,
             CommandInterrupted,

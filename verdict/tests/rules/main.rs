@@ -176,8 +176,12 @@ fn observe(changes: &[Change]) -> Observations {
 }
 
 fn verdict(changes: &[Change]) -> Summary {
+    verdict_of(&observe(changes))
+}
+
+fn verdict_of(run: &Observations) -> Summary {
     decide(
-        &observe(changes),
+        run,
         vec![Finding::new("set", Verdict::Valid, String::new(), "")].into(),
     )
 }
@@ -219,6 +223,36 @@ const CASES: &[(ExcuseKind, Change, Change)] = {
         (PartlyRecovered, degraded, |run| set_contact(run, Contact::Busy)),
     ]
 };
+
+#[test]
+fn large_values_do_not_explain_writes_that_stopped_at_a_restart() {
+    for (served_at, expected) in [(1, exit::VIOLATION), (3, exit::UNKNOWN)] {
+        let mut run = healthy();
+        run.test.value_size = 8_192;
+        write(&mut run);
+        for node in [1, 2] {
+            add(&mut run, Stage::Healthy, node, Ending::Fail);
+        }
+        for one in &mut run.requests.exchanges {
+            match one.stage {
+                Stage::Healthy => (one.contact, one.last_at) = (Contact::NoResponse, 2),
+                Stage::LastWrite => one.first_at = 4,
+                _ => one.last_at = served_at,
+            }
+        }
+        assert_eq!(verdict_of(&run).exit_code, expected);
+    }
+}
+
+#[test]
+fn an_equivalent_request_that_never_succeeds_is_a_gap() {
+    for (variant, expected) in [(0, exit::VALID), (1, exit::UNKNOWN)] {
+        let mut run = healthy();
+        add(&mut run, Stage::Main, 1, Ending::Info);
+        run.requests.exchanges.last_mut().unwrap().variant = variant;
+        assert_eq!(verdict_of(&run).exit_code, expected);
+    }
+}
 
 fn anomaly(run: &mut Observations) {
     violate(run, "durability");

@@ -62,7 +62,7 @@ pub fn restore(f: &str, mut result: Json, max_size: u32) -> Json {
 }
 
 /// Replaces the padded values in a result with their integers. A damaged one becomes a short text that no client wrote.
-fn strip(result: Json, max_size: u32) -> Json {
+pub fn strip(result: Json, max_size: u32) -> Json {
     match result {
         Json::Array(elements) => elements
             .into_iter()

@@ -20,7 +20,7 @@ pub const STARTS: &str = "perjury-starts";
 pub const WITNESSES: &str = "perjury-witnesses";
 pub const ORDER: &str = "perjury-order";
 
-pub const LAST_WORDS: &str = "fatal: swept away";
+pub const LAST_WORDS: &str = "fatal swept away";
 const PHANTOM: u64 = 987_654_321;
 
 /// After this time, the client of a write has had its acknowledgement.

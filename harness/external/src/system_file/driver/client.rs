@@ -14,6 +14,7 @@ use super::meaning::{
     MAX_QUOTED_CHARS, Outcome, Rules, answer_context, history_result, is_read, normalize, with_reads,
 };
 use super::message::{NO_LEADER, PRECONDITION, RawExchange, Request, Response};
+use crate::system_file::load::sends_bare_value;
 use crate::system_file::padding;
 use crate::system_file::protocol::text::recognize;
 use crate::system_file::protocol::{Connection, Destination, Exchange, Reply, json, zookeeper};
@@ -117,7 +118,7 @@ impl TemplateClient<'_> {
                 _ => break,
             }
         }
-        without_padding(outcome, request)
+        without_padding(self.system_file, outcome, request)
     }
 
     /// Reads the version, then sends the conditional request. Both are one operation: a version conflict between them is
@@ -297,15 +298,17 @@ impl TemplateClient<'_> {
             (Outcome::Ok(result), "txn") => complete_transaction(&request.value, normalize(result), &reply),
             (other, _) => other,
         };
-        (without_padding(outcome, request), Some(reply))
+        (without_padding(self.system_file, outcome, request), Some(reply))
     }
 }
 
-fn without_padding(outcome: Outcome, request: &Request) -> Outcome {
+fn without_padding(system_file: &SystemFile, outcome: Outcome, request: &Request) -> Outcome {
+    let size = request.delivery.value_size;
     match outcome {
-        Outcome::Ok(result) if request.delivery.value_size > 0 => {
-            Outcome::Ok(padding::restore(&request.f, result, request.delivery.value_size))
+        Outcome::Ok(result) if size > 0 && sends_bare_value(system_file, &request.f) => {
+            Outcome::Ok(padding::strip(result, size))
         }
+        Outcome::Ok(result) if size > 0 => Outcome::Ok(padding::restore(&request.f, result, size)),
         other => other,
     }
 }
