@@ -8,7 +8,7 @@ use perjury_verdict::load::LoadSample;
 use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
 use perjury_verdict::{
     DiskConflict, DiskConflictKind, Doubt, DoubtKind, ExcuseKind, Failure, HarnessError, HarnessErrorKind,
-    Observations, Outage, RunOutcome, Summary, UnreadableResponses, decide, describe_rules,
+    Observations, Outage, RunOutcome, Summary, UnreadableResponses, decide, describe_rules, exit,
 };
 use perjury_workloads::{Gap, GapKind};
 use rand::seq::IndexedRandom;

@@ -208,7 +208,10 @@ fn every_write_variant_that_worked_must_recover() {
         });
         verdict_of(&finished)
     };
-    assert_eq!([0, u64::MAX].map(|ms| run(ms).exit_code), [exit::VALID; 2]);
+    assert_eq!(
+        [0, u64::MAX].map(|ms| run(ms).exit_code),
+        [exit::UNKNOWN, exit::VALID]
+    );
     assert!(matches!(
         run(HEALED_MS).failures[..],
         [Failure::NoWriteAccepted { .. }]

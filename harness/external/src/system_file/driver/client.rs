@@ -14,7 +14,7 @@ use super::meaning::{
     MAX_QUOTED_CHARS, Outcome, Rules, answer_context, history_result, is_read, normalize, with_reads,
 };
 use super::message::{NO_LEADER, PRECONDITION, RawExchange, Request, Response};
-use crate::system_file::load::sends_bare_value;
+use super::preview::sends_bare_value;
 use crate::system_file::padding;
 use crate::system_file::protocol::text::recognize;
 use crate::system_file::protocol::{Connection, Destination, Exchange, Reply, json, zookeeper};

@@ -6,6 +6,7 @@ pub mod built_in;
 mod client;
 pub mod meaning;
 pub mod message;
+pub(super) mod preview;
 mod routes;
 
 use std::io::{self, BufRead, BufReader, Write};

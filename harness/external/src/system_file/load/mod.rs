@@ -15,7 +15,7 @@ use super::driver::meaning::is_read;
 use super::driver::message::{Delivery, Request};
 use super::schema::SystemFile;
 pub use resends::Resends;
-pub(super) use support::{missing_padding, sends_bare_value};
+pub(super) use support::missing_padding;
 pub use support::{obstacle, validate};
 
 /// One in this many transactions pauses, so that many others overlap it.

@@ -1,7 +1,5 @@
 //! Rejects a load option that would have no effect, or that could make a correct system fail.
 
-use minijinja::value::Serde;
-use minijinja::{Value, context};
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::Order;
 use perjury_engine::{Error, Guarantee, Result, TestSpec};
@@ -10,7 +8,7 @@ use regex::Regex;
 use serde_json::{Value as Json, json};
 
 use crate::system_file::driver::message::PIPELINE;
-use crate::system_file::padding::SIZE_VARIABLE;
+use crate::system_file::driver::preview::{render, requests};
 use crate::system_file::protocol::redis;
 use crate::system_file::schema::{ABORT, PAUSE_MS, RequestTemplate, SystemFile, required_keys};
 
@@ -92,15 +90,6 @@ pub fn obstacle(
     }
 }
 
-fn requests<'a>(system_file: &'a SystemFile, f: &str) -> impl Iterator<Item = &'a RequestTemplate> {
-    system_file
-        .clients
-        .operations
-        .get(f)
-        .into_iter()
-        .flat_map(RequestTemplate::variants)
-}
-
 fn matches(request: &RequestTemplate, pattern: &str) -> bool {
     let pattern = Regex::new(pattern).expect("a valid pattern");
     request
@@ -172,40 +161,6 @@ fn pads(
     Ok(render(system_file, request, arguments, 0)? != render(system_file, request, arguments, 64)?)
 }
 
-/// Whether the writes that `read` sees also send their value without padding, for example as the name of an object.
-pub(in crate::system_file) fn sends_bare_value(system_file: &SystemFile, read: &str) -> bool {
-    const VALUE: u32 = 918_273_645;
-    let writes: &[&str] = match read {
-        "read" => &["write", "append"],
-        "members" => &["add"],
-        "dequeue" => &["enqueue"],
-        _ => &[],
-    };
-    let arguments = json!({"value": VALUE, "version": 1});
-    let requests = writes.iter().flat_map(|f| requests(system_file, f));
-    let mut texts =
-        requests.flat_map(|request| render(system_file, request, &arguments, 64).unwrap_or_default());
-    texts.any(|text| {
-        text.split(&VALUE.to_string())
-            .skip(1)
-            .any(|rest| !rest.starts_with('_'))
-    })
-}
-
-fn render(
-    system_file: &SystemFile,
-    request: &RequestTemplate,
-    arguments: &Json,
-    size: u32,
-) -> std::result::Result<Vec<String>, String> {
-    let rest = json!({"key": "k1", "name": "n1", "index": 1, "all": [{}], ABORT: false, PAUSE_MS: 0, SIZE_VARIABLE: size});
-    let context = context! { ..Value::from(Serde(arguments)), ..system_file.settings_context(), ..Value::from(Serde(&rest)) };
-    request
-        .templates()
-        .map(|text| text.template.preview(&context))
-        .collect()
-}
-
 fn missing_in_hello(system_file: &SystemFile, name: &str) -> Option<String> {
     let is_listed = system_file.clients.driver_operations.iter().any(|f| f == name);
     (!is_listed).then(|| format!("the driver's hello does not list {name:?} in `ops`"))
@@ -261,18 +216,6 @@ mod tests {
 
     use super::LoadOption::*;
     use super::*;
-
-    #[test]
-    fn a_value_may_be_read_without_padding_only_if_it_was_sent_so() {
-        for (path, expected) in [("{{ value }}/{{ value|pad }}", true), ("{{ value|pad }}", false)] {
-            let text = format!(
-                "[node]\nstart = 'kv {{{{ http.listen }}}}'\n[client]\nmembers = 'GET /'\nadd = 'PUT /{path}'"
-            );
-            let file =
-                SystemFile::parse_cluster("kv.toml", ".".as_ref(), &text, &Default::default()).unwrap();
-            assert_eq!(sends_bare_value(&file, "members"), expected);
-        }
-    }
 
     #[test]
     fn an_option_is_rejected_unless_it_is_effective_and_sound() {
