@@ -140,7 +140,12 @@ impl VerdictRecord {
     fn name_excused(&self, excused: &Excused) -> impl Iterator<Item = NamedFailure> {
         let anomalies = excused.anomalies.iter();
         let anomalies = anomalies.filter_map(|one| Some(self.name_anomaly(excused.finding.as_ref()?, one)));
-        anomalies.chain(excused.failure.as_ref().and_then(name_failure))
+        let start = excused.harness_error.iter().filter(|_| excused.is_unresolved);
+        anomalies
+            .chain(excused.failure.as_ref().and_then(name_failure))
+            .chain(
+                start.map(|error| NamedFailure::new("did not start".to_owned(), first_line(&error.message))),
+            )
     }
 
     fn name_anomaly(&self, finding: &Finding, anomaly: &Anomaly) -> NamedFailure {

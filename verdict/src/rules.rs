@@ -52,12 +52,18 @@ impl Excuse {
         use ExcuseKind::*;
         match self.kind {
             // Slowness hardly explains a node that keeps reporting an error of its own at once.
-            Overload => suspect.own_attempts().any(|one| {
-                let half_ns = suspect.run.test.recovery_limit_ms.saturating_mul(500_000);
-                one.is_server_error()
-                    && one.is_prompt()
-                    && one.last_at.saturating_sub(one.first_at) >= half_ns
-            }),
+            Overload => {
+                let (run, requests) = (suspect.run, &suspect.run.requests);
+                let never_began =
+                    suspect.class == HarnessTimeout && requests.exchanges.iter().all(|one| one.f.is_none());
+                let starts = requests.of(Stage::Start).filter(|_| never_began);
+                let long_ns = run.test.recovery_limit_ms.min(4_000) * 500_000;
+                suspect.own_attempts().chain(starts).any(|one| {
+                    one.is_server_error()
+                        && one.is_prompt()
+                        && one.last_at.saturating_sub(one.first_at) >= long_ns
+                })
+            }
             _ if !matches!(self.effect, Effect::Gap(_)) => false,
             IncompleteImage => false,
             DoubtfulImage | NotRepeated | OtherRestart | PartlyRecovered => true,

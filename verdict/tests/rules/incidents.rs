@@ -131,3 +131,16 @@ fn idempotence_needs_resends_and_some_after_a_restart() {
         );
     }
 }
+
+#[test]
+fn overload_leaves_a_start_with_lasting_server_errors_unresolved() {
+    for (contact, count) in [(Contact::Responded, 1), (Contact::Busy, 0)] {
+        let mut run = observe(&[overload]);
+        run.requests.exchanges.clear();
+        add(&mut run, Stage::Recovery, 1, Ending::Info);
+        (run.requests.exchanges[0].stage, run.requests.exchanges[0].contact) = (Stage::Start, contact);
+        run.harness_errors
+            .push(HarnessError::new(HarnessErrorKind::StartTimeout, "not serving"));
+        assert_eq!(record_of(&run).unresolved_failures().len(), count);
+    }
+}
