@@ -13,7 +13,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::cap::{is_read, missed_writes, written_value};
+use crate::cap::{is_read, missed_writes};
+use crate::history::access::written_value;
 use crate::history::final_phase::FinalPhase;
 use crate::history::{History, Key, Operation, Outcome};
 use crate::verdict::{Finding, Verdict, Witness};

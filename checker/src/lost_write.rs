@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::history::access::{is_ok, read_value, written_value};
 use crate::history::final_phase::FinalPhase;
-use crate::history::{Function, History, Operation, Outcome, Value};
+use crate::history::{Function, History, Operation, Value};
 use crate::verdict::Witness;
 use crate::words;
 
@@ -23,17 +24,6 @@ pub(crate) struct Loss {
     pub sentence: String,
 }
 
-/// The value that an update leaves if it takes effect.
-fn written(operation: &Operation) -> Option<&Value> {
-    match (&operation.f, &operation.argument) {
-        _ if operation.completion.outcome == Outcome::Fail => None,
-        (Function::Write, value) => Some(value),
-        (Function::Cas, Value::List(pair)) => pair.get(1),
-        (Function::Delete, _) => Some(&Value::Nil),
-        _ => None,
-    }
-}
-
 impl<'h> FinalReads<'h> {
     /// `None` unless the history marks its final reads.
     pub(crate) fn of(history: &'h History) -> Option<Self> {
@@ -48,9 +38,7 @@ impl<'h> FinalReads<'h> {
     }
 
     fn contains(&self, operation: &Operation) -> bool {
-        operation.f == Function::Read
-            && operation.completion.outcome == Outcome::Ok
-            && operation.invoked.index > self.after
+        read_value(operation).is_some() && operation.invoked.index > self.after
     }
 
     /// The loss on one key: an acknowledged update, after which every node's final reads returned an older value.
@@ -71,17 +59,17 @@ impl<'h> FinalReads<'h> {
             reads.first()?,
             BTreeSet::from_iter(reads.iter().map(|read| &read.completion.value)),
         );
-        let sources = || all().filter(|one| written(one).is_some_and(|value| values.contains(value)));
+        let sources = || all().filter(|one| written_value(one).is_some_and(|value| values.contains(value)));
         let has_source =
-            |value: &&Value| **value == Value::Nil || sources().any(|one| written(one) == Some(value));
+            |value: &&Value| **value == Value::Nil || sources().any(|one| written_value(one) == Some(value));
         // An indeterminate update may take effect at any time.
-        if !values.iter().all(has_source) || sources().any(|one| one.completion.outcome != Outcome::Ok) {
+        if !values.iter().all(has_source) || sources().any(|one| !is_ok(one)) {
             return None;
         }
         let newest = sources().map(Operation::returned).max();
         let lost = all().find(|one| {
-            one.completion.outcome == Outcome::Ok
-                && written(one).is_some_and(|value| !values.contains(value))
+            is_ok(one)
+                && written_value(one).is_some_and(|value| !values.contains(value))
                 && Some(one.invoked.index) > newest
                 && one.returned() < read.invoked.index
         })?;
@@ -96,7 +84,7 @@ impl<'h> FinalReads<'h> {
                 "an older value"
             },
         );
-        let source = sources().rfind(|one| written(one) == Some(&read.completion.value));
+        let source = sources().rfind(|one| written_value(one) == Some(&read.completion.value));
         let core = Vec::from_iter(source.into_iter().chain([lost, read]));
         let mut story = words::describe_operations(core.iter().copied());
         story.push(words::capitalize(&sentence));

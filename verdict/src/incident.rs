@@ -8,7 +8,7 @@ use crate::checked::{Checked, anomalies_of};
 use crate::failure::{Failure, record_failure};
 use crate::failure_kinds::{describe, name_failure};
 use crate::output::Exit;
-use crate::record::{ExcuseKind, Excused, SystemFailure, SystemFailureKind, VerdictRecord};
+use crate::record::{Excused, SystemFailure, SystemFailureKind, VerdictRecord};
 
 /// A failure that did not end the test. It counts like any other, unless a rule covers its circumstance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,8 +79,11 @@ impl Incident {
 
     fn of_record(circumstance: Circumstance, failure: SystemFailure) -> Self {
         Incident {
+            circumstance,
             failure: Some(failure),
-            ..Self::of_excused(circumstance, &Excused::new(ExcuseKind::Other, String::new()))
+            is_memory_fault: false,
+            finding: None,
+            anomalies: Vec::new(),
         }
     }
 

@@ -310,6 +310,11 @@ impl Requests {
         self.of(stage).filter(|one| one.ending == Ending::Ok)
     }
 
+    /// The requests of the main phase.
+    pub(crate) fn earlier(&self) -> impl Iterator<Item = &Exchange> + Clone {
+        self.of(Stage::Healthy).chain(self.of(Stage::Main))
+    }
+
     /// The requests that succeeded in the main phase.
     pub fn earlier_successes(&self) -> impl Iterator<Item = &Exchange> {
         self.successes(Stage::Healthy).chain(self.successes(Stage::Main))
@@ -326,8 +331,7 @@ impl Requests {
     /// the low side if there were few.
     pub fn earlier_share(&self, f: &str) -> f64 {
         let mut in_main: BTreeMap<Node, (u64, u64)> = BTreeMap::new();
-        let earlier = self.of(Stage::Healthy).chain(self.of(Stage::Main));
-        for one in earlier.filter(|one| one.f.as_deref() == Some(f)) {
+        for one in self.earlier().filter(|one| one.f.as_deref() == Some(f)) {
             let (served, all) = in_main.entry(one.node).or_default();
             (*served, *all) = (*served + one.count * u64::from(one.is_served()), *all + one.count);
         }

@@ -234,10 +234,7 @@ pub(crate) fn nodes_of(run: &Observations) -> impl Iterator<Item = Node> {
 
 /// A function that an instance of a service never served, although another one did. A standby would not give a server error.
 fn never_served(run: &Observations, node: Node) -> Option<String> {
-    let earlier = run
-        .requests
-        .of(Stage::Healthy)
-        .chain(run.requests.of(Stage::Main));
+    let earlier = run.requests.earlier();
     let own = earlier.filter(|one| one.node == node && one.responder.is_none() && one.f.is_some());
     let error = own.filter(|one| one.is_server_error()).find(|error| {
         let is_served = |one: &Exchange| one.is_same_request(error) && one.is_served();

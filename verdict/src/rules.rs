@@ -390,8 +390,9 @@ static EXCUSES: [Excuse; 28] = [
         applies: |it| {
             let requests = &it.run.requests;
             let never_worked = |read: &Exchange| {
-                let earlier = requests.of(Stage::Healthy).chain(requests.of(Stage::Main));
-                let mut same = earlier.filter(|one| one.node == read.node && one.is_same_request(read));
+                let mut same = requests
+                    .earlier()
+                    .filter(|one| one.node == read.node && one.is_same_request(read));
                 same.clone().next().is_some() && same.all(|one| one.ending != Ending::Ok)
             };
             reason(

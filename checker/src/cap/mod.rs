@@ -23,7 +23,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::{Function, Operation, Outcome, Value};
+use crate::history::access::written_value;
+use crate::history::{Operation, Outcome, Value};
 use crate::verdict::Finding;
 use crate::words;
 
@@ -138,17 +139,6 @@ impl Probed {
 /// Whether the store served the request. A compare-and-set that failed its comparison counts as served.
 fn is_answered(operation: &Operation) -> bool {
     operation.completion.outcome == Outcome::Ok || operation.precondition_failed()
-}
-
-/// The value written by an operation that succeeded, or may have; nil for a delete.
-pub(crate) fn written_value(operation: &Operation) -> Option<&Value> {
-    match (&operation.f, &operation.argument) {
-        _ if operation.completion.outcome == Outcome::Fail => None,
-        (Function::Write, value) => Some(value),
-        (Function::Delete, _) => Some(&Value::Nil),
-        (Function::Cas, Value::List(pair)) => pair.get(1),
-        _ => None,
-    }
 }
 
 /// The completion time in nanoseconds, or `u64::MAX` if there is none.

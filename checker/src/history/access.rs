@@ -50,3 +50,14 @@ pub(crate) fn first_acknowledgements<'h>(
     }
     first
 }
+
+/// The value written by an operation that succeeded, or may have; nil for a delete.
+pub(crate) fn written_value(operation: &Operation) -> Option<&Value> {
+    match (&operation.f, &operation.argument) {
+        _ if operation.completion.outcome == Outcome::Fail => None,
+        (Function::Write, value) => Some(value),
+        (Function::Delete, _) => Some(&Value::Nil),
+        (Function::Cas, Value::List(pair)) => pair.get(1),
+        _ => None,
+    }
+}

@@ -1,5 +1,7 @@
 //! Checks regularity, and the weaker guarantee that remains when quorums need not intersect.
 
+use std::cell::LazyCell;
+
 use rustc_hash::FxHashMap;
 
 use super::MAX_WITNESSES;
@@ -20,14 +22,14 @@ pub fn regularity(history: &History) -> Finding {
 
 pub(super) fn classify_regularity(history: &History) -> Classified {
     let mut found = Irregularities::new("regularity", history);
-    let (final_reads, mut losses) = (FinalReads::of(history), Vec::new());
+    let (final_reads, mut losses) = (LazyCell::new(|| FinalReads::of(history)), Vec::new());
     for (key, operations) in group_by_key(history) {
         let Some(lies) = levels::irregular_reads(&Cell::register(), &operations) else {
             found.unknown = true;
             continue;
         };
-        let final_reads = final_reads.as_ref().filter(|_| !lies.is_empty());
-        match final_reads.and_then(|reads| reads.find_loss(&operations)) {
+        let find_loss = |_| final_reads.as_ref()?.find_loss(&operations);
+        match lies.first().and_then(find_loss) {
             Some(loss) => {
                 found.lies += lies.len() as u64;
                 losses.push((AnomalyKind::LostWrite, loss.witness));

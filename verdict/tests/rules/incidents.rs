@@ -34,8 +34,7 @@ pub const INCIDENT_CASES: [(Circumstance, ExcuseKind, [RunOutcome; 2]); 6] = {
 };
 
 fn record_of(run: &Observations) -> VerdictRecord {
-    let valid = vec![Finding::new("set", Verdict::Valid, String::new(), "")];
-    decide(run, valid.into()).to_record(run, "", Default::default())
+    verdict_of(run).to_record(run, "", Default::default())
 }
 
 #[test]

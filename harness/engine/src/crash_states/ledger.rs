@@ -11,7 +11,6 @@ pub(super) struct Ledger {
     allowed: Vec<Incident>,
     /// The first of each other kind.
     others: Vec<Incident>,
-    kinds: BTreeSet<String>,
 }
 
 /// Whether the machine caused the failure, so that another try may have a verdict.
@@ -24,11 +23,17 @@ impl Ledger {
         for incident in incidents {
             if incident.is_allowed() {
                 self.allowed.push(incident);
-            } else if incident.kinds().any(|kind| !self.kinds.contains(&kind)) {
-                self.kinds.extend(incident.kinds());
+            } else if incident.kinds().any(|kind| !self.has_other(&kind)) {
                 self.others.push(incident);
             }
         }
+    }
+
+    fn has_other(&self, kind: &str) -> bool {
+        self.others
+            .iter()
+            .flat_map(Incident::kinds)
+            .any(|other| other == kind)
     }
 
     pub fn add_run(&mut self, run: &Observations, verdict: &VerdictRecord) {

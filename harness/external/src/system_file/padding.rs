@@ -1,5 +1,7 @@
 //! Large values. A history has the integer 41, and the system stores `41_` followed by letters that depend only on 41.
 
+use std::cell::LazyCell;
+
 use minijinja::value::ValueKind;
 use minijinja::{Error, State, Value};
 use rand::{Rng, RngExt, SeedableRng};
@@ -55,14 +57,15 @@ pub fn pad_argument(argument: &mut Json, max_size: u32) {
     }
 }
 
-/// The result of the operation `f` as the history records it.
-pub fn restore(f: &str, mut result: Json, max_size: u32) -> Json {
-    mark_unpadded(f, &mut result);
+/// The result of the operation `f` as the history records it. `may_be_bare` is asked only if a value has no padding.
+pub fn restore(f: &str, mut result: Json, max_size: u32, may_be_bare: impl FnOnce() -> bool) -> Json {
+    let may_be_bare = LazyCell::new(may_be_bare);
+    mark_unpadded(f, &mut result, &|| *may_be_bare);
     strip(result, max_size)
 }
 
 /// Replaces the padded values in a result with their integers. A damaged one becomes a short text that no client wrote.
-pub fn strip(result: Json, max_size: u32) -> Json {
+fn strip(result: Json, max_size: u32) -> Json {
     match result {
         Json::Array(elements) => elements
             .into_iter()
@@ -74,19 +77,21 @@ pub fn strip(result: Json, max_size: u32) -> Json {
 }
 
 /// Marks the values that an operation read as damaged if they have lost all their padding, since they would pass as intact.
-fn mark_unpadded(f: &str, result: &mut Json) {
+fn mark_unpadded(f: &str, result: &mut Json, may_be_bare: &dyn Fn() -> bool) {
     match (f, result) {
         ("txn", Json::Array(steps)) => {
             let reads = steps.iter_mut().filter(|step| step[0] == "r");
             reads
                 .filter_map(|step| step.get_mut(2))
-                .for_each(|value| mark_unpadded("read", value));
+                .for_each(|value| mark_unpadded("read", value, may_be_bare));
         }
-        ("read" | "members" | "dequeue", Json::Array(values)) => {
-            values.iter_mut().for_each(|value| mark_unpadded(f, value))
-        }
+        ("read" | "members" | "dequeue", Json::Array(values)) => values
+            .iter_mut()
+            .for_each(|value| mark_unpadded(f, value, may_be_bare)),
         ("read" | "members" | "dequeue", value) => {
-            if let Some(number) = value.as_f64().or_else(|| value.as_str()?.trim().parse().ok()) {
+            if let Some(number) = value.as_f64().or_else(|| value.as_str()?.trim().parse().ok())
+                && !may_be_bare()
+            {
                 *value = format!("{number} without padding").into();
             }
         }
@@ -129,7 +134,7 @@ mod tests {
     #[test]
     fn unpadded_read_result_is_marked_as_corrupt() {
         let mut steps = json!([["append", "k", 3], ["r", "k", [1, "2", pad(3, 64)]]]);
-        mark_unpadded("txn", &mut steps);
+        mark_unpadded("txn", &mut steps, &|| false);
         assert_eq!(
             strip(steps, 64),
             json!([

@@ -33,9 +33,6 @@ const SLOW_NS: u64 = 1_000 * MS;
 /// The least pause within a series that had a failure.
 const PAUSE_NS: u64 = 25 * MS;
 
-/// How many of the workload's calls are generated to find one with a given function.
-const CANDIDATES: usize = 64;
-
 /// The series that have not ended.
 #[derive(Debug)]
 pub(super) struct Comparison {
@@ -205,8 +202,7 @@ impl Runner {
         if self.write_check.is_none() {
             return Some(self.baseline.served_read.clone()?.1);
         }
-        let mut calls = std::iter::repeat_with(|| self.generate(client)).take(CANDIDATES);
-        let call = calls.find(|call| function_of(call) == series.f)?;
+        let call = self.find_call(client, |call| function_of(call) == series.f)?;
         let mut call = self.with_writable_key(call);
         // The workload does not learn the results, so it drifts towards requests that the store may never have served.
         let f = if series.f == "delete" { "write" } else { &series.f };

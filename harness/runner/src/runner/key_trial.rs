@@ -12,9 +12,6 @@ use crate::runner::Runner;
 use crate::step::{Action, Answer, Attempt, Phase, Receipt};
 use crate::timers::Timer;
 
-/// How many of the workload's calls are generated to find a write.
-const CANDIDATES: usize = 64;
-
 const REMEDY: &str = "If the store holds only a limited set of keys, add `fixed_keys = true` under [node], or pass --fresh-keys off";
 
 impl Runner {
@@ -68,8 +65,7 @@ impl Runner {
 
     /// One of the workload's plain writes. A workload that hardly has any lends its key.
     fn ordinary_write(&mut self) -> Call {
-        let mut calls = std::iter::repeat_with(|| self.generate(0)).take(CANDIDATES);
-        let write = calls.find(|call| call.f == Function::Write);
+        let write = self.find_call(0, |call| call.f == Function::Write);
         write.unwrap_or_else(|| Call {
             f: Function::Write,
             value: Value::Int(crate::TRIAL_VALUES.start),

@@ -230,6 +230,12 @@ impl Runner {
         .unwrap_or_default()
     }
 
+    /// The first of the workload's next calls that is the wanted write.
+    pub(super) fn find_call(&mut self, client: usize, is_wanted: impl Fn(&Call) -> bool) -> Option<Call> {
+        let mut calls = std::iter::repeat_with(|| self.generate(client)).take(WRITE_CANDIDATES);
+        calls.find(is_wanted)
+    }
+
     /// One of the workload's writes, of a function that has succeeded before. If there is a choice, `plain` says whether it is
     /// a plain write, or one that can complete without a change, such as a compare-and-set or a dequeue.
     pub(crate) fn choose_write(&mut self, client: usize, plain: bool) -> Option<Call> {

@@ -64,24 +64,16 @@ fn follower_has_recovered_only_if_its_rejection_matches_a_healthy_follower() {
             _ => Some(unknown("HTTP 421 ask 127.0.0.1:70")),
         })
     };
-    assert_only_gap(
-        &run(unknown("HTTP 500 ask 127.0.0.1:70"), false),
-        GapKind::RecoveryNotShown,
-    );
-    assert_only_gap(
-        &run(unknown("connect timed out"), false),
-        GapKind::RecoveryNotShown,
-    );
-    // Neither `ready` nor a `fail` rule explains another error.
-    assert_only_gap(
-        &run(unknown("HTTP 500 log is corrupt"), true),
-        GapKind::RecoveryNotShown,
-    );
-    assert_only_gap(
-        &run(unknown("HTTP 421 log is corrupt"), true),
-        GapKind::RecoveryNotShown,
-    );
-    assert_only_gap(&run(rejected(), false), GapKind::RecoveryNotShown);
+    for finished in [
+        run(unknown("HTTP 500 ask 127.0.0.1:70"), false),
+        run(unknown("connect timed out"), false),
+        // Neither `ready` nor a `fail` rule explains another error.
+        run(unknown("HTTP 500 log is corrupt"), true),
+        run(unknown("HTTP 421 log is corrupt"), true),
+        run(rejected(), false),
+    ] {
+        assert_only_gap(&finished, GapKind::RecoveryNotShown);
+    }
     for finished in [
         run(unknown("HTTP 421 ask again after the election timeout"), false),
         run(unknown("HTTP 421 ask 127.0.0.2:81"), false),

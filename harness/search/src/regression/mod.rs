@@ -219,22 +219,19 @@ impl Regression {
                 .into_iter()
                 .chain(recurrences)
                 .next();
-            let reason = match outcome {
-                RunOutcome::Unknown if unresolved.is_some() => unresolved
-                    .iter()
-                    .map(|failure| {
-                        format!(
-                            "Run {} has a failure that is neither proven nor ruled out: {}",
-                            result.runs, failure.description
-                        )
-                    })
-                    .collect(),
-                RunOutcome::Unknown if coverage.count(verdict, usize::MAX) == RunOutcome::Valid => format!(
-                    "Only {} took effect on the intended nodes, but every failing run had at least {}.",
-                    plural(faults as u64, "fault"),
-                    coverage.effective_faults
+            let reason = match (outcome, &unresolved) {
+                (RunOutcome::Unknown, Some(failure)) => format!(
+                    "Run {} has a failure that is neither proven nor ruled out: {}",
+                    result.runs, failure.description
                 ),
-                RunOutcome::Unknown if verdict.outcome == RunOutcome::Valid => format!(
+                (RunOutcome::Unknown, None) if coverage.count(verdict, usize::MAX) == RunOutcome::Valid => {
+                    format!(
+                        "Only {} took effect on the intended nodes, but every failing run had at least {}.",
+                        plural(faults as u64, "fault"),
+                        coverage.effective_faults
+                    )
+                }
+                (RunOutcome::Unknown, None) if verdict.outcome == RunOutcome::Valid => format!(
                     "It ran without fresh keys: {}",
                     verdict.coverage.no_fresh_keys.as_deref().unwrap_or_default()
                 ),

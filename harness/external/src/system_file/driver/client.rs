@@ -305,10 +305,10 @@ impl TemplateClient<'_> {
 fn without_padding(system_file: &SystemFile, outcome: Outcome, request: &Request) -> Outcome {
     let size = request.delivery.value_size;
     match outcome {
-        Outcome::Ok(result) if size > 0 && sends_bare_value(system_file, &request.f) => {
-            Outcome::Ok(padding::strip(result, size))
+        Outcome::Ok(result) if size > 0 => {
+            let may_be_bare = || sends_bare_value(system_file, &request.f);
+            Outcome::Ok(padding::restore(&request.f, result, size, may_be_bare))
         }
-        Outcome::Ok(result) if size > 0 => Outcome::Ok(padding::restore(&request.f, result, size)),
         other => other,
     }
 }

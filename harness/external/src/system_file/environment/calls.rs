@@ -251,7 +251,7 @@ impl ExternalCluster {
         let is_lock = f == "acquire" && self.messaging_probe().is_some();
         self.responses.has_begun |= !is_probe;
         if let Some(size) = self.deliveries.driver_value_size(&self.system_file) {
-            response.value = padding::restore(f, response.value, size);
+            response.value = padding::restore(f, response.value, size, || false);
         }
         match Outcome::of_response(response) {
             Outcome::Ok(result) if is_lock && !is_probe && is_false(&result) => {

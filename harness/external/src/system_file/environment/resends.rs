@@ -49,7 +49,7 @@ impl ExternalCluster {
 
     /// Sends operations from before a restart to a node that has served a request.
     pub(super) fn resend_after_restart(&mut self, node: Node) {
-        for request in self.resends.take_late(&node.to_string(), Instant::now()) {
+        for request in self.resends.take_late(node, Instant::now()) {
             self.resend(request, "after a restart");
         }
     }

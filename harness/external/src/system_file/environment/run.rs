@@ -37,6 +37,7 @@ impl ExternalCluster {
         if self.programs.instrumentation.recording.is_some() {
             self.watch_outside_state();
         }
+        // Exits need a time while the loop runs. It then returns the exact one.
         self.began = Instant::now();
         self.began = event_loop::run(&mut self, step, listener);
         self

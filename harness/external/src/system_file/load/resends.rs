@@ -33,7 +33,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const IMPATIENT_SHARE: f64 = 0.15;
 const IMPATIENT_WAITS_MS: [u64; 4] = [0, 1, 5, 25];
 
-/// How many operations are remembered, and how many of them are sent again after a restart.
+/// How many acknowledged operations are remembered, and how many operations are sent again after a restart.
 const REMEMBERED: usize = 64;
 const LATE_INDETERMINATE: usize = 8;
 const LATE_ACKNOWLEDGED: usize = 3;
@@ -56,9 +56,9 @@ pub struct Resends {
     resent: u64,
     /// Whether an acknowledged operation may legally be lost, and would then take effect again.
     may_lose_writes: bool,
-    /// The latest operations that were acknowledged, and those that were indeterminate.
+    /// The latest operations that were acknowledged, and the first that were indeterminate since a restart.
     acknowledged: VecDeque<Request>,
-    indeterminate: VecDeque<Request>,
+    indeterminate: Vec<Request>,
     /// The restarts that no resend has followed yet.
     restarts: Vec<Restart>,
     /// The resends after a restart that await their response.
@@ -68,11 +68,10 @@ pub struct Resends {
 #[derive(Debug)]
 struct Restart {
     /// The node, if it serves clients.
-    node: Option<String>,
+    node: Option<Node>,
     /// The operations from before it.
-    requests: Vec<Request>,
-    /// How many of them, at the end, were indeterminate.
-    indeterminate: usize,
+    acknowledged: Vec<Request>,
+    indeterminate: Vec<Request>,
 }
 
 #[derive(Debug)]
@@ -112,7 +111,7 @@ impl Resends {
             resent: 0,
             may_lose_writes,
             acknowledged: VecDeque::new(),
-            indeterminate: VecDeque::new(),
+            indeterminate: Vec::new(),
             restarts: Vec::new(),
             late: BTreeMap::new(),
         }
@@ -184,41 +183,30 @@ impl Resends {
         } else {
             LATE_ACKNOWLEDGED.min(self.acknowledged.len() / ACKNOWLEDGED_PER_RESEND)
         };
-        let indeterminate = self.indeterminate.iter().take(LATE_INDETERMINATE);
-        let restart = Restart {
-            node: node.map(|node| node.to_string()),
-            indeterminate: indeterminate.len(),
-            requests: self
-                .acknowledged
-                .iter()
-                .skip(self.acknowledged.len() / 4)
-                .take(count)
-                .chain(indeterminate)
-                .cloned()
-                .collect(),
-        };
-        if !restart.requests.is_empty() && self.restarts.iter().all(|other| other.node != restart.node) {
-            self.indeterminate.clear();
-            self.restarts.push(restart);
+        if count + self.indeterminate.len() > 0 && self.restarts.iter().all(|other| other.node != node) {
+            let acknowledged = self.acknowledged.iter().skip(self.acknowledged.len() / 4);
+            self.restarts.push(Restart {
+                node,
+                acknowledged: acknowledged.take(count).cloned().collect(),
+                indeterminate: std::mem::take(&mut self.indeterminate),
+            });
         }
     }
 
     /// The operations to send again, now that a node has served a request.
-    pub(crate) fn take_late(&mut self, node: &str, now: Instant) -> Vec<Request> {
-        let is_served = |restart: &mut Restart| restart.node.as_ref().is_none_or(|own| own == node);
+    pub(crate) fn take_late(&mut self, node: Node, now: Instant) -> Vec<Request> {
+        let is_served = |restart: &mut Restart| restart.node.is_none_or(|own| own == node);
         let mut due = Vec::new();
         for mut restart in Vec::from_iter(self.restarts.extract_if(.., is_served)) {
             match self.phase {
                 Phase::Main => self.counts.get_or_insert_default().has_restart = true,
                 // An operation must not take effect during the final reads.
-                Phase::Heal | Phase::Recover => restart
-                    .requests
-                    .truncate(restart.requests.len() - restart.indeterminate),
+                Phase::Heal | Phase::Recover => restart.indeterminate.clear(),
                 _ => continue,
             }
-            for request in restart.requests {
+            for request in restart.acknowledged.into_iter().chain(restart.indeterminate) {
                 self.resent += 1;
-                let (id, client, node) = (FIRST_ID + self.resent, self.free_client(), node.to_owned());
+                let (id, client, node) = (FIRST_ID + self.resent, self.free_client(), node.to_string());
                 let attempt = Attempt {
                     operation: request.id,
                     client,
@@ -347,9 +335,9 @@ impl Resends {
             self.acknowledged.push_back(request);
             self.acknowledged
                 .drain(..self.acknowledged.len().saturating_sub(REMEMBERED));
-        } else if result.fail.is_none() && self.indeterminate.len() < REMEMBERED {
+        } else if result.fail.is_none() && self.indeterminate.len() < LATE_INDETERMINATE {
             // The first ones of an outage are the likeliest to have taken effect.
-            self.indeterminate.push_back(request);
+            self.indeterminate.push(request);
         }
         Some(result)
     }
@@ -449,8 +437,8 @@ mod tests {
             }
             resends.on_restart(Some(Node(2)));
             resends.phase = phase;
-            assert!(resends.take_late("n1", now).is_empty());
-            let late = resends.take_late("n2", now);
+            assert!(resends.take_late(Node(1), now).is_empty());
+            let late = resends.take_late(Node(2), now);
             assert_eq!(
                 Vec::from_iter(late.iter().filter_map(|one| one.request_id.as_deref())),
                 expected
