@@ -15,6 +15,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use nix::sys::resource::{UsageWho, getrusage};
 use perjury_external::system_file::environment::{ExternalCluster, ExternalConfig};
+use perjury_external::system_file::installed;
 use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::systems;
 use perjury_inject::host::processes;
@@ -52,7 +53,7 @@ fn main() -> ExitCode {
         SystemFile::parse("memory.toml", Path::new("/"), &system_file(), &none).expect("a valid system file");
     let etcd = systems::open("etcd", &none, true).expect("a valid system file");
     for system in [memory, etcd] {
-        if !system.missing_programs().is_empty() {
+        if !installed::missing_programs(&system).is_empty() {
             println!("{} is not installed", system.name);
             continue;
         }

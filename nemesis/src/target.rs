@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::NemesisError;
 
+/// The largest cluster, unless an environment allows more.
+pub const MAX_NODES: u16 = 15;
+
 /// A node of the cluster, numbered from 1. It is displayed and serialized as `n1`; JSON input may also use the bare number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Node(pub u16);

@@ -16,7 +16,7 @@ use crate::failpoints::{Hits, HitsByKind};
 use crate::names::rename_processes;
 use crate::record::TestRecord;
 
-pub use crash_states::{CRASH_STATES, HuntCrashStates, shapes_tried};
+pub use crash_states::{HuntCrashStates, shapes_tried};
 pub use folder::HuntFolder;
 pub use perjury_workloads::CrashStateCounts;
 

@@ -33,3 +33,9 @@ pub fn plural(number: u64, one: &str) -> String {
 pub fn first_line(text: &str) -> String {
     sanitize(text.lines().next().unwrap_or_default(), 1_000)
 }
+
+/// Whether a name can be part of the name of a run's folder.
+pub fn is_folder_name(name: &str) -> bool {
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_.+,".contains(character);
+    !name.is_empty() && !name.starts_with('.') && name.chars().all(is_allowed)
+}

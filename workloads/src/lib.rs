@@ -8,6 +8,7 @@
 mod common;
 #[cfg(test)]
 mod cut_short;
+mod guarantee;
 mod guarantees;
 mod keys;
 mod load;
@@ -51,6 +52,7 @@ mod size;
 
 pub use catalogue::{CATALOGUE, UnknownWorkload, all, build, find, guarantees_of};
 pub use gap::{Gap, GapKind};
+pub use guarantee::Guarantee;
 pub use guarantees::{Guarantees, Properties, Property, Subject};
 pub use load::{Load, LoadOption};
 pub use named::{Messaging, NamedWorkload, Needs};

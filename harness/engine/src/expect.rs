@@ -4,8 +4,8 @@ use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::IsolationLevel;
 use perjury_workloads::{Property, guarantees_of};
 
+use crate::Guarantee;
 use crate::error::{Error, Result};
-use crate::guarantee::Guarantee;
 
 /// The guarantees that a spec asks for.
 #[derive(Clone, Copy, Debug, Default)]

@@ -73,8 +73,7 @@ pub fn of_spec(spec: &TestSpec) -> Result<TestRecord> {
 /// # Errors
 /// If it is not a valid folder name.
 pub fn checked_name(name: &str) -> Result<String> {
-    let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_.+,".contains(character);
-    if !name.is_empty() && !name.starts_with('.') && name.chars().all(is_allowed) {
+    if perjury_verdict::words::is_folder_name(name) {
         return Ok(name.to_owned());
     }
     Err(Error::Usage(format!(

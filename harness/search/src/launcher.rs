@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use perjury_engine::{Error, Result, StoredRun, TestSpec};
+use perjury_external::system_file::layout::allows_parallel_clusters;
 use perjury_external::system_file::schema::SystemFile;
 use perjury_results::crash_states::{SHAPES_FILE, Shapes};
 use perjury_results::{Evidence, RunFolder, RunStore, Scratch, TestRecord, VerdictRecord, failpoints};
@@ -101,7 +102,7 @@ impl ScratchRun {
 /// How many clusters run at once by default. A cluster mostly waits, but its start and its check do not.
 pub fn default_jobs(system_file: Option<&SystemFile>) -> u16 {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    if system_file.is_some_and(|file| !file.allows_parallel_clusters()) {
+    if system_file.is_some_and(|file| !allows_parallel_clusters(file)) {
         1
     } else {
         (cores / 2).clamp(2, 8) as u16

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use perjury_engine::Guarantee;
+use perjury_external::system_file::installed;
 use perjury_external::system_file::schema::SystemFile;
 use perjury_external::system_file::systems;
 use perjury_external::system_file::workloads::serves_workload;
@@ -91,7 +92,7 @@ pub fn described_systems() -> Vec<IncludedSystem> {
             ),
             workloads: workloads.join(","),
             about: format!("{} ({install})", system_file.about),
-            install_hint: (!system_file.missing_programs().is_empty()).then_some(install),
+            install_hint: (!installed::missing_programs(&system_file).is_empty()).then_some(install),
         })
     };
     systems::names().filter_map(of).collect()

@@ -1,5 +1,7 @@
 //! Damaged files of an external system.
 
+use std::ops::Range;
+
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +37,55 @@ pub enum Damage {
     StaleChunk,
     /// The file is deleted.
     Delete,
+}
+
+/// Files that may be damaged: a glob, and optionally a range of bytes, as in `db:0..8192`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FilePattern {
+    /// Relative to the data directory.
+    pub glob: String,
+    /// The part of each file that may be damaged, if not all.
+    pub bytes: Option<Range<u64>>,
+}
+
+impl FilePattern {
+    /// Splits off the range of bytes, whose end may be missing.
+    ///
+    /// # Errors
+    /// If the range is malformed or empty.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let range = text
+            .rsplit_once(':')
+            .and_then(|(glob, range)| Some((glob, range.split_once("..")?)));
+        let invalid = || {
+            format!(
+                "invalid range of bytes in {text:?}; expected a form such as \"db:0..8192\" or \"db:8192..\""
+            )
+        };
+        let Some((glob, (start, end))) = range else {
+            let dashed = text.rsplit_once(':').and_then(|(_, range)| range.split_once('-'));
+            if dashed.is_some_and(|(start, end)| start.parse::<u64>().and(end.parse::<u64>()).is_ok()) {
+                return Err(invalid());
+            }
+            return Ok(FilePattern {
+                glob: text.to_owned(),
+                bytes: None,
+            });
+        };
+        let end = if end.is_empty() { Ok(u64::MAX) } else { end.parse() };
+        match (start.parse(), end) {
+            (Ok(start), Ok(end)) if start < end => Ok(FilePattern {
+                glob: glob.to_owned(),
+                bytes: Some(start..end),
+            }),
+            _ => Err(invalid()),
+        }
+    }
+
+    /// Whether the damage can stay within the range.
+    pub fn allows(&self, damage: Damage) -> bool {
+        self.bytes.is_none() || !matches!(damage, Damage::Truncate | Damage::Delete)
+    }
 }
 
 pub(super) const fn sort(damage: Damage) -> FaultSort {

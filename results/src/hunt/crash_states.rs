@@ -8,9 +8,6 @@ use serde::{Deserialize, Serialize};
 use crate::crash_states::Shapes;
 use crate::words::{count, plural};
 
-/// Their name in `skip` under `[hunt]`.
-pub const CRASH_STATES: &str = "crash-states";
-
 /// Reasons may name files, so there can be any number of them.
 const MAX_REASONS: usize = 10;
 const OTHER_REASONS: &str = "other reasons";

@@ -17,10 +17,9 @@ use perjury_results::failpoints::HitsByKind;
 use perjury_workloads::Load;
 use serde::{Deserialize, Serialize};
 
-use crate::guarantee::Guarantee;
+use crate::Guarantee;
 
-/// The largest cluster, unless an environment allows more.
-pub const MAX_NODES: u16 = 15;
+pub use perjury_nemesis::MAX_NODES;
 
 /// The name of a kind of network. The alias keeps Serde from borrowing it from the input.
 type NetworkName = &'static str;

@@ -10,7 +10,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serializer};
 
 use super::{Concurrency, NetworkName};
-use crate::guarantee::Guarantee;
+use crate::Guarantee;
 use crate::repeat::duration_arg;
 
 const NETWORKS: [NetworkName; 3] = ["namespaces", "proxies", "loopback"];

@@ -25,6 +25,7 @@ use perjury_workloads::{Anomaly, AnomalyKind, Gap, GapKind, signature_of};
 use super::protocol::secrets::Secrets;
 use super::protocol::without_colours;
 use super::schema::{SystemFile, WorkloadTable, split_command};
+use crate::system_file::installed;
 
 /// The property of its finding.
 const PROPERTY: &str = "own checker";
@@ -55,7 +56,7 @@ pub fn validate(system_file: &SystemFile, workload: &str) -> Result<(), String> 
         return Ok(());
     };
     match &command_of(system_file, table, "")?[0] {
-        program if system_file.has_program(program) => Ok(()),
+        program if installed::has_program(&system_file, program) => Ok(()),
         program => Err(system_file
             .problem_at(
                 Some(table.check.line),

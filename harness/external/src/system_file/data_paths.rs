@@ -83,7 +83,8 @@ pub fn outside_user(system_file: &SystemFile) -> Option<String> {
             &system_file.groups[process.group].start,
             layout.build_context(system_file, process),
         );
-        let launch = system_file.launch(process.group, &process.data, &context).ok()?;
+        let launch =
+            crate::system_file::layout::launch(system_file, process.group, &process.data, &context).ok()?;
         let line = unprotect(&start.template.fill(&context).ok()?) + " " + &launch.to_words().join(" ");
         let text = files.expand(&line, launch.cwd.as_deref());
         let is_reachable =

@@ -10,12 +10,12 @@ use perjury_nemesis::{ExternalFault, Fault, FaultSort, Nemesis, Packets, Plan, k
 use perjury_results::TestRecord;
 
 use crate::system_file::layout::Addressing;
-use crate::system_file::schema::SystemFile;
+use crate::system_file::schema::{Problem, SystemFile};
 use crate::system_file::targets;
 use perjury_inject::host::allowed;
 use perjury_inject::host::failpoints::Instrumentation;
 use perjury_inject::net::{self, LinkFault, Net, NetworkKind};
-use perjury_inject::remote::{HostTarget, Hosts};
+use perjury_inject::remote::{HostTarget, Hosts, Launcher};
 
 /// Whether a plan has network faults.
 pub fn breaks_links(plan: &Plan) -> bool {
@@ -68,11 +68,22 @@ pub fn uses_disk(sort: FaultSort) -> bool {
     sort.kind() == kinds::DISK || needs_disk(sort)
 }
 
+fn host_targets(system_file: &SystemFile, nodes: u16) -> Result<Vec<HostTarget>, Problem> {
+    let targets = system_file.targets(nodes)?.into_iter().map(|host| HostTarget {
+        launcher: match system_file.placement.exec {
+            Some(_) => Launcher::Exec(host.command),
+            None => Launcher::Ssh(host.command, host.name.clone()),
+        },
+        name: host.name,
+        address: host.address,
+    });
+    Ok(targets.collect())
+}
+
 /// Connects to the hosts of a system file, and copies its files there.
 fn connect(system_file: &SystemFile, nodes: u16, events: &Events) -> io::Result<Hosts> {
-    let targets = system_file
-        .targets(nodes)
-        .map_err(|problem| io::Error::other(problem.to_string()))?;
+    let targets =
+        host_targets(system_file, nodes).map_err(|problem| io::Error::other(problem.to_string()))?;
     let names: Vec<&str> = targets.iter().map(|target| target.name.as_str()).collect();
     events.note(format_args!("connecting to {}", names.join(", ")));
     let hosts = Hosts::connect(&targets, &system_file.folder)?;
@@ -296,9 +307,7 @@ pub fn unsupported_faults(
     system_file: &SystemFile,
     nodes: u16,
 ) -> Result<UnsupportedFaults> {
-    let targets = system_file
-        .targets(nodes)
-        .map_err(|problem| Error::Usage(problem.to_string()))?;
+    let targets = host_targets(system_file, nodes).map_err(|problem| Error::Usage(problem.to_string()))?;
     let mut tried = if system_file.is_remote() {
         ProbeCache::on_hosts(&targets, &system_file.folder, nemesis)?
     } else {

@@ -2,35 +2,38 @@
 
 use std::path::Path;
 
-use super::layout::Layout;
+use super::layout::{Layout, launch};
 use super::schema::{LocatedTemplate, Problem, SystemFile, is_request, protect, split_command};
 
 /// Stands for the data directory, which does not exist yet.
 const DATA: &str = "/perjury-data";
 
-impl SystemFile {
-    /// Reports the programs in `start` that are not installed; for other hosts, the files in `copy` that do not exist.
-    pub fn missing_programs(&self) -> Vec<Problem> {
-        self.missing_in_release(usize::MAX)
-    }
+/// Reports the programs in `start` that are not installed; for other hosts, the files in `copy` that do not exist.
+pub fn missing_programs(system_file: &SystemFile) -> Vec<Problem> {
+    missing_in_release(system_file, usize::MAX)
+}
 
-    /// The same for the release with this index, or the last one.
-    pub fn missing_in_release(&self, release: usize) -> Vec<Problem> {
-        if self.is_remote() {
-            let missing = self
-                .placement
-                .copy
-                .iter()
-                .filter(|path| !self.folder.join(path).exists());
-            return missing
-                .map(|path| self.problem_at(None, format!("`copy` lists {path}, which does not exist")))
-                .collect();
-        }
-        let Ok(layout) = Layout::placeholder(self, Path::new(DATA)) else {
-            return Vec::new();
-        };
-        let has_init = self.groups.iter().any(|group| group.init.is_some());
-        let missing = self.groups.iter().enumerate().filter_map(|(index, group)| {
+/// The same for the release with this index, or the last one.
+pub fn missing_in_release(system_file: &SystemFile, release: usize) -> Vec<Problem> {
+    if system_file.is_remote() {
+        let missing = system_file
+            .placement
+            .copy
+            .iter()
+            .filter(|path| !system_file.folder.join(path).exists());
+        return missing
+            .map(|path| system_file.problem_at(None, format!("`copy` lists {path}, which does not exist")))
+            .collect();
+    }
+    let Ok(layout) = Layout::placeholder(system_file, Path::new(DATA)) else {
+        return Vec::new();
+    };
+    let has_init = system_file.groups.iter().any(|group| group.init.is_some());
+    let missing = system_file
+        .groups
+        .iter()
+        .enumerate()
+        .filter_map(|(index, group)| {
             if let Some(store) = group
                 .included_store()
                 .filter(|_| !group.launch.env.contains_key("PATH"))
@@ -39,12 +42,13 @@ impl SystemFile {
                     "the store needs {}, which was not found\nhint: to install it: {}",
                     store.program, store.install
                 );
-                return (!self.has_program(store.program)).then(|| self.problem_at(Some(group.line), what));
+                return (!has_program(system_file, store.program))
+                    .then(|| system_file.problem_at(Some(group.line), what));
             }
             let process = layout.processes.iter().find(|process| process.group == index)?;
             // An invalid template or an unclosed quote is reported when the cluster starts.
-            let mut context = layout.build_context(self, process);
-            if let Some(release) = self.releases_of(index).get(release) {
+            let mut context = layout.build_context(system_file, process);
+            if let Some(release) = system_file.releases_of(index).get(release) {
                 context = minijinja::context! { release => protect(release), ..context };
             }
             let words: Vec<String> = split_command(&group.start.template.fill(&context).ok()?).ok()?;
@@ -53,49 +57,50 @@ impl SystemFile {
             // `file` and `init` can still create it.
             let may_be_created =
                 program.starts_with(DATA) || program.contains('/') && has_init && !is_literal;
-            let launch = self.launch(index, &process.data, &context).ok()?;
+            let launch = launch(system_file, index, &process.data, &context).ok()?;
             let is_in_cwd = launch.cwd.is_some_and(|cwd| {
                 program.contains('/')
-                    && (launch.creates_cwd && has_init || self.folder.join(cwd).join(program).exists())
+                    && (launch.creates_cwd && has_init || system_file.folder.join(cwd).join(program).exists())
             });
-            let here =
-                may_be_created || is_in_cwd || launch.env.contains_key("PATH") || self.has_program(program);
-            let install = self.install.as_ref();
+            let here = may_be_created
+                || is_in_cwd
+                || launch.env.contains_key("PATH")
+                || has_program(system_file, program);
+            let install = system_file.install.as_ref();
             let how = install.map_or(String::new(), |how| format!("\nhint: to install it: {how}"));
             let what = format!("`start` runs {program}, which was not found{how}");
-            (!here).then(|| self.problem_at(Some(group.start.line), what))
+            (!here).then(|| system_file.problem_at(Some(group.start.line), what))
         });
-        missing.collect()
-    }
+    missing.collect()
+}
 
-    /// The same for a line of a fault or of `[membership]` that names its program literally.
-    pub fn missing_in_script(&self, line: &LocatedTemplate) -> Option<Problem> {
-        let source = line.template.source();
-        let literal = match source.split_once('{') {
-            Some((before, _)) => before.rsplit_once(' ')?.0,
-            None => source,
-        };
-        let words = split_command(literal).ok()?;
-        let program = program_of(&words).filter(|_| !self.is_remote() && !is_request(line))?;
-        let may_be_created = program.contains('/') && self.groups.iter().any(|group| group.init.is_some());
-        let mut launches = self.groups.iter().map(|group| &group.launch);
-        if launches
-            .any(|launch| launch.env.contains_key("PATH") || launch.cwd.is_some() && program.contains('/'))
-        {
-            return None;
-        }
-        let what = format!("`{}` runs {program}, which was not found", line.key);
-        (!may_be_created && !self.has_program(program)).then(|| self.problem_at(Some(line.line), what))
+/// The same for a line of a fault or of `[membership]` that names its program literally.
+pub fn missing_in_script(system_file: &SystemFile, line: &LocatedTemplate) -> Option<Problem> {
+    let source = line.template.source();
+    let literal = match source.split_once('{') {
+        Some((before, _)) => before.rsplit_once(' ')?.0,
+        None => source,
+    };
+    let words = split_command(literal).ok()?;
+    let program = program_of(&words).filter(|_| !system_file.is_remote() && !is_request(line))?;
+    let may_be_created = program.contains('/') && system_file.groups.iter().any(|group| group.init.is_some());
+    let mut launches = system_file.groups.iter().map(|group| &group.launch);
+    if launches.any(|launch| launch.env.contains_key("PATH") || launch.cwd.is_some() && program.contains('/'))
+    {
+        return None;
     }
+    let what = format!("`{}` runs {program}, which was not found", line.key);
+    (!may_be_created && !has_program(system_file, program))
+        .then(|| system_file.problem_at(Some(line.line), what))
+}
 
-    /// Whether a command of this file can run the program on this machine.
-    pub(crate) fn has_program(&self, program: &str) -> bool {
-        if program.contains('/') {
-            return self.folder.join(program).exists();
-        }
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+/// Whether a command of this file can run the program on this machine.
+pub(crate) fn has_program(system_file: &SystemFile, program: &str) -> bool {
+    if program.contains('/') {
+        return system_file.folder.join(program).exists();
     }
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
 }
 
 /// The program of a command; none if `env` may change where it is looked up.

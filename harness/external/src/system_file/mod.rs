@@ -9,7 +9,7 @@ mod durability;
 pub mod environment;
 pub mod failed_writes;
 pub mod feasible;
-mod installed;
+pub mod installed;
 pub mod layout;
 pub mod load;
 mod padding;

@@ -11,6 +11,7 @@ use perjury_nemesis::{
 use rand::seq::SliceRandom;
 
 use super::schema::{FaultTable, MembershipTable, ProcessGroup, SystemFile};
+use crate::system_file::installed;
 
 /// What planning has to know about the file.
 ///
@@ -241,7 +242,13 @@ pub fn obstacle(system_file: &SystemFile, nodes: u16, sort: FaultSort) -> Option
                     lists[0][0]
                 ));
             }
-            (0..most).find_map(|release| Some(system_file.missing_in_release(release).first()?.to_string()))
+            (0..most).find_map(|release| {
+                Some(
+                    installed::missing_in_release(&system_file, release)
+                        .first()?
+                        .to_string(),
+                )
+            })
         }
         _ => system_file.store_obstacle(sort),
     }
@@ -325,6 +332,6 @@ pub fn validate_programs(system_file: &SystemFile, plan: &Plan) -> Result<()> {
     let mut lines = faults
         .flat_map(FaultTable::lines)
         .chain(membership.flat_map(MembershipTable::lines));
-    let problem = lines.find_map(|line| system_file.missing_in_script(line));
+    let problem = lines.find_map(|line| installed::missing_in_script(&system_file, line));
     problem.map_or(Ok(()), |problem| Err(Error::usage(problem)))
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use perjury_nemesis::Damage;
+use perjury_nemesis::{Damage, FilePattern};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
@@ -14,66 +14,19 @@ use rand_chacha::ChaCha8Rng;
 /// The most bytes that a misdirected or lost write affects.
 const CHUNK_BYTES: u64 = 4096;
 
-/// Files that may be damaged: a glob, and optionally a range of bytes, as in `db:0..8192`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FilePattern {
-    /// Relative to the data directory.
-    pub glob: String,
-    /// The part of each file that may be damaged, if not all.
-    pub bytes: Option<Range<u64>>,
-}
-
-impl FilePattern {
-    /// Splits off the range of bytes, whose end may be missing.
-    ///
-    /// # Errors
-    /// If the range is malformed or empty.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        let range = text
-            .rsplit_once(':')
-            .and_then(|(glob, range)| Some((glob, range.split_once("..")?)));
-        let invalid = || {
-            format!(
-                "invalid range of bytes in {text:?}; expected a form such as \"db:0..8192\" or \"db:8192..\""
-            )
-        };
-        let Some((glob, (start, end))) = range else {
-            let dashed = text.rsplit_once(':').and_then(|(_, range)| range.split_once('-'));
-            if dashed.is_some_and(|(start, end)| start.parse::<u64>().and(end.parse::<u64>()).is_ok()) {
-                return Err(invalid());
-            }
-            return Ok(FilePattern {
-                glob: text.to_owned(),
-                bytes: None,
-            });
-        };
-        let end = if end.is_empty() { Ok(u64::MAX) } else { end.parse() };
-        match (start.parse(), end) {
-            (Ok(start), Ok(end)) if start < end => Ok(FilePattern {
-                glob: glob.to_owned(),
-                bytes: Some(start..end),
-            }),
-            _ => Err(invalid()),
-        }
-    }
-
-    /// Whether the damage can stay within the range.
-    pub fn allows(&self, damage: Damage) -> bool {
-        self.bytes.is_none() || !matches!(damage, Damage::Truncate | Damage::Delete)
-    }
-
-    /// The regular files in `data` that match. Links that lead out of `data` are not followed.
-    pub fn find_files(&self, data: &Path) -> Vec<PathBuf> {
-        let Ok(data) = data.canonicalize() else {
-            return Vec::new();
-        };
-        let root = glob::Pattern::escape(&data.to_string_lossy());
-        let matches = glob::glob(&format!("{root}/{}", self.glob)).into_iter().flatten();
-        let files = matches.flatten().flat_map(|path| path.canonicalize());
-        files
-            .filter(|path| path.starts_with(&data) && path.is_file())
-            .collect()
-    }
+/// The regular files in `data` that match. Links that lead out of `data` are not followed.
+pub fn find_files(pattern: &FilePattern, data: &Path) -> Vec<PathBuf> {
+    let Ok(data) = data.canonicalize() else {
+        return Vec::new();
+    };
+    let root = glob::Pattern::escape(&data.to_string_lossy());
+    let matches = glob::glob(&format!("{root}/{}", pattern.glob))
+        .into_iter()
+        .flatten();
+    let files = matches.flatten().flat_map(|path| path.canonicalize());
+    files
+        .filter(|path| path.starts_with(&data) && path.is_file())
+        .collect()
 }
 
 /// A copy of a file, which is deleted when this is dropped.
@@ -152,8 +105,7 @@ pub fn corrupt(
     let mut files = Vec::new();
     for pattern in patterns.iter().filter(|pattern| pattern.allows(damage)) {
         files.extend(
-            pattern
-                .find_files(data)
+            find_files(pattern, data)
                 .into_iter()
                 .map(|path| (path, pattern.bytes.clone())),
         );

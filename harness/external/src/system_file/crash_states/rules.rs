@@ -8,6 +8,7 @@ use perjury_nemesis::faults::{lagging_follower, parts_of, power_failure};
 use perjury_nemesis::{ExternalSort, FaultSort, kinds};
 use perjury_workloads::lock::ACQUIRE;
 
+use crate::system_file::installed;
 use crate::system_file::schema::{FaultTable, SystemFile, required_keys};
 use crate::system_file::{data_paths, durability};
 
@@ -102,7 +103,7 @@ pub fn maintenance_faults(system_file: &SystemFile) -> Vec<&str> {
             && system_file.hunt.skip.iter().all(|name| **name != *table.name)
             && table
                 .lines()
-                .all(|line| system_file.missing_in_script(line).is_none())
+                .all(|line| installed::missing_in_script(&system_file, line).is_none())
     };
     let tables = system_file.faults.iter().filter(can_run);
     tables.map(|table| &*table.name).collect()

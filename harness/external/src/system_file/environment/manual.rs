@@ -4,7 +4,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use perjury_checker::words::sanitize;
-use perjury_inject::host::processes;
+use perjury_inject::host::{corruption, processes};
 use perjury_inject::net::NetworkKind;
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{FaultEffect, Input};
@@ -162,7 +162,8 @@ impl ExternalCluster {
                     .processes
                     .iter()
                     .filter(|process| process.group == group);
-                let has_files = processes.any(|process| !pattern.find_files(&process.data).is_empty());
+                let has_files =
+                    processes.any(|process| !corruption::find_files(pattern, &process.data).is_empty());
                 patterns.push((pattern.glob.clone(), has_files));
             }
         }

@@ -53,6 +53,7 @@ use super::layout::Layout;
 use super::load::{Deliveries, Resends};
 use super::protocol::secrets::Secrets;
 use super::schema::{SystemFile, required_keys, split_command};
+use crate::system_file::installed;
 use directories::Modes;
 use drivers::start_driver;
 use faults::ActiveFaults;
@@ -251,7 +252,7 @@ impl ExternalCluster {
             client,
             layout,
         } = config;
-        if let Some(missing) = system_file.missing_programs().first() {
+        if let Some(missing) = installed::missing_programs(&system_file).first() {
             return Err(StartError::new(missing.to_string()));
         }
         perjury_inject::host::processes::raise_descriptor_limit();

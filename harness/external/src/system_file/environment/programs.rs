@@ -111,7 +111,12 @@ impl Programs {
                 .map_err(|why| format!("{}:{}: `start`: {why}", system_file.file, group.start.line))?;
             all.push(Program {
                 process: process.clone(),
-                launch: system_file.launch(process.group, &process.data, &context)?,
+                launch: crate::system_file::layout::launch(
+                    system_file,
+                    process.group,
+                    &process.data,
+                    &context,
+                )?,
                 context,
                 command: split_command(&line)?,
                 evidence: Evidence::new(group, &process.data),
@@ -195,8 +200,12 @@ impl Programs {
         program.context = minijinja::context! { ..variables, ..program.context.clone() };
         let start = &system_file.groups[program.process.group].start;
         program.command = split_command(&system_file.render(start, &program.context)?)?;
-        program.launch =
-            system_file.launch(program.process.group, &program.process.data, &program.context)?;
+        program.launch = crate::system_file::layout::launch(
+            system_file,
+            program.process.group,
+            &program.process.data,
+            &program.context,
+        )?;
         Ok(())
     }
 

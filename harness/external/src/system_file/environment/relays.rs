@@ -9,12 +9,13 @@ use perjury_inject::host::Supervised;
 use perjury_inject::host::supervisor::{Report, SupervisorCommand, SupervisorHandle};
 use perjury_inject::net::relay::Relay;
 use perjury_inject::net::{Net, store_relay};
+use perjury_relay::Protocol;
 use perjury_runner::HarnessErrorKind;
 
 use super::LoopEvent;
 use super::failpoints::Failpoints;
 use crate::system_file::layout::Layout;
-use crate::system_file::schema::SystemFile;
+use crate::system_file::schema::{StoreProtocol, SystemFile};
 
 /// Starts the clients' relay, and points the clients' addresses in `layout` at it.
 pub(super) fn start_relay(
@@ -47,7 +48,12 @@ impl StoreRelays {
             let group = &system_file.groups[process.group];
             Some((
                 process.ports.get(group.main_port()?)?.announced,
-                group.store?.protocol,
+                match group.store?.protocol {
+                    StoreProtocol::Http => Protocol::Http,
+                    StoreProtocol::S3 => Protocol::S3,
+                    StoreProtocol::Postgres => Protocol::Postgres,
+                    StoreProtocol::Redis => Protocol::Redis,
+                },
             ))
         }));
         let mut relays = BTreeMap::new();

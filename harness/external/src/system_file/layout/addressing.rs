@@ -74,30 +74,28 @@ impl Addressing {
     }
 }
 
-impl SystemFile {
-    /// Whether clusters can run side by side. On the same remote hosts, they would slow each other down unnoticed. With the same
-    /// ports or files, each would seem to violate its guarantees.
-    pub fn allows_parallel_clusters(&self) -> bool {
-        let has_own_files = self
-            .groups
-            .iter()
-            .any(|group| group.uses("data") || group.uses("shared"));
-        has_own_files && !self.is_remote() && self.undeclared_port().is_none()
-    }
+/// Whether clusters can run side by side. On the same remote hosts, they would slow each other down unnoticed. With the same
+/// ports or files, each would seem to violate its guarantees.
+pub fn allows_parallel_clusters(system_file: &SystemFile) -> bool {
+    let has_own_files = system_file
+        .groups
+        .iter()
+        .any(|group| group.uses("data") || group.uses("shared"));
+    has_own_files && !system_file.is_remote() && undeclared_port(system_file).is_none()
+}
 
-    /// The first node's port, if `url` spells it out and nothing gives the cluster a network of its own.
-    pub(super) fn undeclared_port(&self) -> Option<u16> {
-        let url = self
-            .clients
-            .url
-            .as_ref()
-            .filter(|_| has_local_url(self) && !self.has_fixed_addresses())?;
-        let url = url
-            .template
-            .preview(&minijinja::context! { index => 1, ..self.settings_context() })
-            .ok()?;
-        address_of(&url).rsplit(':').next()?.parse().ok()
-    }
+/// The first node's port, if `url` spells it out and nothing gives the cluster a network of its own.
+pub(super) fn undeclared_port(system_file: &SystemFile) -> Option<u16> {
+    let url = system_file
+        .clients
+        .url
+        .as_ref()
+        .filter(|_| has_local_url(system_file) && !system_file.has_fixed_addresses())?;
+    let url = url
+        .template
+        .preview(&minijinja::context! { index => 1, ..system_file.settings_context() })
+        .ok()?;
+    address_of(&url).rsplit(':').next()?.parse().ok()
 }
 
 fn has_local_url(system_file: &SystemFile) -> bool {
@@ -128,14 +126,11 @@ mod tests {
         };
         let url = "[client]\nurl = 'http://localhost:400{{ index }}'";
         let undeclared = parse(&format!("start = 'x {{{{ data }}}}'\n{url}"));
-        assert!(!undeclared.allows_parallel_clusters());
-        assert!(!parse("start = 'x {{ http.listen }}'").allows_parallel_clusters());
-        assert!(
-            parse(&format!(
-                "start = 'x'\ncwd = '{{{{ data }}}}'\nlocalhost = true\n{url}"
-            ))
-            .allows_parallel_clusters()
-        );
+        assert!(!allows_parallel_clusters(&undeclared));
+        assert!(!allows_parallel_clusters(&parse("start = 'x {{ http.listen }}'")));
+        assert!(allows_parallel_clusters(&parse(&format!(
+            "start = 'x'\ncwd = '{{{{ data }}}}'\nlocalhost = true\n{url}"
+        ))));
         let mut nets: [perjury_inject::net::LoopbackNet; 2] = Default::default();
         let started = nets
             .each_mut()

@@ -1,6 +1,7 @@
 //! The layout of a cluster: the processes of each node, and the variables of their templates.
 
 mod addressing;
+mod launch;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,6 +18,8 @@ use serde::{Deserialize, Serialize};
 
 use super::schema::{SystemFile, protect};
 pub(super) use addressing::Addressing;
+pub use addressing::allows_parallel_clusters;
+pub(crate) use launch::launch;
 use perjury_inject::net::{Address, Net};
 
 /// A process of a node.
@@ -91,10 +94,7 @@ impl Layout {
                     .to_owned()
             })
             .collect();
-        if let Some(port) = system_file
-            .undeclared_port()
-            .filter(|port| !net.claim_port(*port))
-        {
+        if let Some(port) = addressing::undeclared_port(system_file).filter(|port| !net.claim_port(*port)) {
             return Err(io::Error::other(format!(
                 "another cluster uses the port {port}\nhint: to keep clusters apart, add under [node]: localhost = true"
             )));

@@ -103,7 +103,7 @@ fn a_store_gives_its_url_to_the_service_and_gets_no_clients() {
         assert!(file.serves_clients(service) && !file.serves_clients(store));
         assert!(file.is_caller(service) && !file.is_caller(store));
         assert_eq!((file.failover, store.start.line), (Failover::Never, 1));
-        let environment = file.launch(1, Path::new("/d"), &context).unwrap().env;
+        let environment = launch(&file, 1, Path::new("/d"), &context).unwrap().env;
         assert_eq!(
             environment.get("AWS_SECRET_ACCESS_KEY"),
             layout.password.as_ref().filter(|_| name == "s3")

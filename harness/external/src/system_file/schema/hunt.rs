@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use perjury_nemesis::CATALOGUE;
-use perjury_results::hunt::CRASH_STATES;
 use perjury_verdict::NamedFailure;
 use perjury_verdict::failure_kinds::CRASH;
 
@@ -11,6 +10,9 @@ use super::check::Validator;
 use super::keys::{self, HUNT};
 use super::read::{Item, Key, SystemFileReader, find_nearest};
 use super::tables::LogPattern;
+
+/// The name of crash states in `skip`.
+pub const CRASH_STATES: &str = "crash-states";
 
 /// What a file says about its hunts.
 #[derive(Clone, Debug, Default)]

@@ -11,7 +11,7 @@ use super::stores::STORE_KEYS;
 
 fn property(kind: Kind, about: &str, example: &str) -> Value {
     let string = json!({ "type": "string" });
-    let count = json!({ "type": "integer", "minimum": 1, "maximum": perjury_engine::MAX_NODES });
+    let count = json!({ "type": "integer", "minimum": 1, "maximum": perjury_nemesis::MAX_NODES });
     let list = |items: &Value, most: usize| json!({ "type": "array", "items": items, "minItems": 1, "maxItems": most });
     let mut schema = match kind {
         Kind::String => string,

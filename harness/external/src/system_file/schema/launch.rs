@@ -2,14 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
-use std::path::{Path, PathBuf};
 
-use minijinja::{Value, context};
-use perjury_inject::host::launch::Launch;
+use minijinja::context;
 
 use super::check::NODE_NAMES;
 use super::read::{Item, Key, SystemFileReader};
-use super::{LocatedTemplate, ProcessGroup, SystemFile, unprotect};
+use super::{LocatedTemplate, ProcessGroup, SystemFile};
 
 /// The values of these keys for one kind of process.
 #[derive(Clone, Debug, Default)]
@@ -148,36 +146,12 @@ impl SystemFile {
         }
         Ok(())
     }
-
-    /// Renders `cwd` and `env` for a process with the directory `data`.
-    pub(crate) fn launch(&self, group: usize, data: &Path, context: &Value) -> Result<Launch, String> {
-        let keys = &self.groups[group].launch;
-        let render = |text| self.render(text, context).map(|text| unprotect(&text));
-        let cwd = keys.cwd.as_ref().map(render).transpose()?.map(PathBuf::from);
-        let env = keys
-            .env
-            .iter()
-            .map(|(name, text)| Ok((name.clone(), render(text)?)));
-        let defaults = self.aws_environment(context);
-        Ok(Launch {
-            creates_cwd: cwd
-                .as_ref()
-                .zip(data.parent())
-                .is_some_and(|(cwd, root)| cwd.starts_with(root)),
-            cwd,
-            disk: None,
-            env: defaults
-                .into_iter()
-                .flatten()
-                .map(Ok)
-                .chain(env)
-                .collect::<Result<_, String>>()?,
-        })
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
 
     fn parse(text: &str) -> Result<SystemFile, String> {

@@ -37,24 +37,24 @@ use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::IsolationLevel;
-use perjury_inject::host::corruption::FilePattern;
+use perjury_nemesis::FilePattern;
 use perjury_nemesis::Node;
 use perjury_runner::Failover;
 use perjury_workloads::Property;
 
 pub(crate) use check_client::{ABORT, PAUSE_MS};
 pub(super) use check_tables::is_request;
-pub use hunt::HuntTable;
+pub use hunt::{CRASH_STATES, HuntTable};
 pub(crate) use idempotent::REQUEST_ID;
 pub use json_schema::schema;
 pub(crate) use operations::key_of;
 pub use operations::required_keys;
-pub use perjury_engine::Guarantee;
+pub use perjury_workloads::Guarantee;
 pub use perjury_workloads::operations::OPERATIONS;
-pub use placement::Placement;
+pub use placement::{Host, Placement};
 pub use protocol_keys::{Framing, ProtocolOptions, ResponseEnd};
 pub(crate) use read::find_nearest;
-pub use stores::{IncludedStore, Store};
+pub use stores::{IncludedStore, Store, StoreProtocol};
 pub use tables::{
     CLIENT_PREFIX, DEFAULT_SCRIPT_TIMEOUT, FaultTable, LogPattern, MembershipTable, Script, WorkloadTable,
 };

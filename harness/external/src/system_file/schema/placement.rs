@@ -6,7 +6,6 @@ use std::net::Ipv4Addr;
 use minijinja::Value;
 
 use super::{LocatedTemplate, Problem, SystemFile};
-use perjury_inject::remote::{HostTarget, Launcher};
 
 /// The keys, which precede the first table.
 pub(super) const KEYS: &[&str] = &["hosts", "ssh", "exec", "addresses", "copy"];
@@ -26,6 +25,17 @@ pub struct Placement {
     pub copy: Vec<String>,
 }
 
+/// The host of one node.
+#[derive(Clone, Debug)]
+pub struct Host {
+    /// Its name.
+    pub name: String,
+    /// The words of `exec`, or else of `ssh`.
+    pub command: Vec<String>,
+    /// The address that its node listens on, if the file gives it.
+    pub address: Option<Ipv4Addr>,
+}
+
 impl SystemFile {
     /// Whether its nodes run on other hosts.
     pub fn is_remote(&self) -> bool {
@@ -36,7 +46,7 @@ impl SystemFile {
     ///
     /// # Errors
     /// If the keys contradict each other, or name too few hosts.
-    pub fn targets(&self, nodes: u16) -> Result<Vec<HostTarget>, Problem> {
+    pub fn targets(&self, nodes: u16) -> Result<Vec<Host>, Problem> {
         let Placement {
             hosts,
             ssh,
@@ -67,7 +77,7 @@ impl SystemFile {
         (1..=usize::from(nodes)).map(|index| self.target(index)).collect()
     }
 
-    fn target(&self, index: usize) -> Result<HostTarget, Problem> {
+    fn target(&self, index: usize) -> Result<Host, Problem> {
         let placement = &self.placement;
         let node = format!("n{index}");
         let host = placement.hosts.get(index - 1).unwrap_or(&node);
@@ -87,14 +97,10 @@ impl SystemFile {
                 .filter(|words| !words.is_empty())
                 .ok_or_else(|| problem("the command is empty or has an unclosed quote"))
         };
-        let launcher = match (&placement.exec, &placement.ssh) {
-            (Some(exec), _) => Launcher::Exec(words(exec)?),
-            (None, Some(ssh)) => Launcher::Ssh(words(ssh)?, host.clone()),
-            (None, None) => Launcher::Ssh(vec!["ssh".to_owned()], host.clone()),
-        };
-        Ok(HostTarget {
+        let command = placement.exec.as_ref().or(placement.ssh.as_ref());
+        Ok(Host {
             name: host.clone(),
-            launcher,
+            command: command.map_or(Ok(vec!["ssh".to_owned()]), words)?,
             address: placement.addresses.get(index - 1).copied(),
         })
     }

@@ -3,8 +3,8 @@
 use std::path::{Component, Path};
 use std::time::Duration;
 
-use perjury_engine::MAX_NODES;
-use perjury_inject::host::corruption::FilePattern;
+use perjury_nemesis::FilePattern;
+use perjury_nemesis::MAX_NODES;
 use perjury_nemesis::{FaultName, TargetClass};
 use toml::de::DeTable;
 
@@ -331,7 +331,7 @@ impl SystemFileReader<'_> {
             && (table.contains_key("operations") || table.contains_key("final"))
         {
             self.report(name, format!("{word} is a built-in workload, so its table can only have `check`\nhint: choose another name"));
-        } else if word == "custom" || perjury_engine::record::checked_name(word).is_err() {
+        } else if word == "custom" || !perjury_verdict::words::is_folder_name(word) {
             self.report(name, format!("invalid workload name {word:?}; expected letters, digits, '-' and '_', and not \"custom\""));
         } else if perjury_workloads::find(word).is_none() {
             self.require(name, table, WORKLOAD, "operations");

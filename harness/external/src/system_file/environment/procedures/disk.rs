@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use perjury_inject::host::corruption::{self, Backup, Corruption, FilePattern};
+use perjury_inject::host::corruption::{self, Backup, Corruption};
 use perjury_inject::host::supervisor::SupervisorCommand;
+use perjury_nemesis::FilePattern;
 use perjury_nemesis::{Damage, Node, stream};
 use perjury_runner::FaultEffect;
 
@@ -95,7 +96,9 @@ impl Procedure for Corrupt {
         }
         for (data, patterns) in self.directories(steps)? {
             // The node is running, so a file may be gone by now.
-            let files = patterns.iter().flat_map(|pattern| pattern.find_files(&data));
+            let files = patterns
+                .iter()
+                .flat_map(|pattern| corruption::find_files(pattern, &data));
             let files: BTreeSet<PathBuf> = files.collect();
             self.earlier
                 .extend(files.iter().flat_map(|path| Backup::of(path)));

@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use minijinja::Value;
 use perjury_nemesis::{FaultSort, faults::parts_of};
-use perjury_relay::Protocol;
-
 use perjury_runner::Failover;
 use toml::de::DeTable;
 
@@ -36,11 +34,22 @@ pub(super) const STORE_KEYS: &[keys::Key] = &[
     },
 ];
 
+/// What a store speaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[allow(missing_docs, reason = "these are the protocols' names")]
+pub enum StoreProtocol {
+    Http,
+    S3,
+    Postgres,
+    Redis,
+}
+
 /// A role that is a store.
 #[derive(Clone, Copy, Debug)]
 pub struct Store {
     /// What its main port speaks.
-    pub protocol: Protocol,
+    pub protocol: StoreProtocol,
     /// Set unless the file has its own `start`.
     pub included: Option<&'static IncludedStore>,
 }
@@ -54,7 +63,7 @@ pub struct IncludedStore {
     pub program: &'static str,
     /// The command that installs it.
     pub install: &'static str,
-    protocol: Protocol,
+    protocol: StoreProtocol,
     /// An included system file, and the process to take from it.
     base: (&'static str, &'static str),
     /// The keys that replace those of that process.
@@ -68,7 +77,7 @@ static INCLUDED: [IncludedStore; 3] = [
         name: "postgres",
         program: "pg_isready",
         install: "apt install postgresql",
-        protocol: Protocol::Postgres,
+        protocol: StoreProtocol::Postgres,
         base: (include_str!("../../systems/postgres.toml"), "postgres"),
         changes: include_str!("postgres.toml"),
         unsafe_faults: &[],
@@ -77,7 +86,7 @@ static INCLUDED: [IncludedStore; 3] = [
         name: "redis",
         program: "redis-server",
         install: "apt install redis-server",
-        protocol: Protocol::Redis,
+        protocol: StoreProtocol::Redis,
         base: (include_str!("../../systems/redis.toml"), "redis"),
         changes: include_str!("redis.toml"),
         unsafe_faults: &[
@@ -91,7 +100,7 @@ static INCLUDED: [IncludedStore; 3] = [
         name: "s3",
         program: "weed",
         install: "micromamba install -c conda-forge seaweedfs",
-        protocol: Protocol::S3,
+        protocol: StoreProtocol::S3,
         base: (include_str!("../../systems/seaweedfs.toml"), "weed"),
         changes: include_str!("s3.toml"),
         unsafe_faults: &[
@@ -109,17 +118,17 @@ impl IncludedStore {
     pub(crate) fn variables(&self, address: SocketAddrV4, password: &str) -> BTreeMap<&'static str, Value> {
         let encoded = percent_encoding::utf8_percent_encode(password, URL_ESCAPES);
         let (url, user, (place, name)) = match self.protocol {
-            Protocol::Postgres => (
+            StoreProtocol::Postgres => (
                 format!("postgresql://{USER}:{encoded}@{address}/postgres"),
                 USER,
                 ("database", "postgres"),
             ),
-            Protocol::Redis => (
+            StoreProtocol::Redis => (
                 format!("redis://:{encoded}@{address}"),
                 "default",
                 ("database", "0"),
             ),
-            Protocol::S3 | Protocol::Http => (format!("http://{address}"), USER, ("bucket", USER)),
+            StoreProtocol::S3 | StoreProtocol::Http => (format!("http://{address}"), USER, ("bucket", USER)),
         };
         BTreeMap::from([
             ("url", url.into()),
@@ -194,7 +203,7 @@ impl SystemFileReader<'_> {
         })
     }
 
-    fn read_store_protocol(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Protocol> {
+    fn read_store_protocol(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<StoreProtocol> {
         let word = self.read_word(key, item)?;
         serde_json::from_value(word.as_str().into())
             .map_err(|_| {
@@ -247,7 +256,7 @@ impl SystemFile {
                 user.uses(&role.name)
                     || other == index && (user.uses("all") || user.uses("others"))
                     // Its address is in the environment of all roles.
-                    || role.included_store().is_some_and(|store| store.protocol == Protocol::S3)
+                    || role.included_store().is_some_and(|store| store.protocol == StoreProtocol::S3)
             };
             let roles = self.groups.iter().enumerate().filter(is_used);
             pending.extend(roles.map(|(other, _)| other).filter(|other| used.insert(*other)));
@@ -274,7 +283,7 @@ impl SystemFile {
         self.groups.iter().find(|group| {
             group
                 .included_store()
-                .is_some_and(|store| store.protocol == Protocol::S3)
+                .is_some_and(|store| store.protocol == StoreProtocol::S3)
         })
     }
 

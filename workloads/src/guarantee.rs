@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::IsolationLevel;
-use perjury_workloads::Property;
+
+use crate::Property;
 
 const MODELS: [(&str, Promise); 4] = [
     ("linearizable", Promise::Linearizable),
