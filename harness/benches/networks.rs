@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use nix::sys::resource::{UsageWho, getrusage};
-use perjury_external::system_file::environment::{ExternalCluster, ExternalConfig};
-use perjury_external::system_file::installed;
-use perjury_external::system_file::schema::SystemFile;
-use perjury_external::system_file::systems;
+use perjury_external::environment::{ExternalCluster, ExternalConfig};
+use perjury_external::installed;
+use perjury_external::schema::SystemFile;
+use perjury_external::systems;
 use perjury_inject::host::processes;
 use perjury_inject::net::{self, NetworkKind};
 // Linking it lets this program start its own helper processes.

@@ -57,7 +57,7 @@ pub fn dispatch(arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> {
     match arguments.peek()?.to_str()? {
         #[cfg(feature = "cli")]
         subprocess::NODE => Some(perjury_node::node::main()),
-        subprocess::CLIENTS => Some(perjury_external::system_file::driver::built_in::main()),
+        subprocess::CLIENTS => Some(perjury_external::driver::built_in::main()),
         _ => perjury_inject::run_helper(arguments),
     }
 }

@@ -19,6 +19,7 @@ mod expect;
 mod full_disk;
 mod header;
 mod load;
+pub mod log_reports;
 mod log_watcher;
 mod notices;
 mod plan;

@@ -1,8 +1,29 @@
-//! The environments for programs that are not part of Perjury: systems that a system file describes ([`system_file`]), and nodes that
-//! speak Maelstrom's protocol ([`maelstrom`]).
+//! External systems: a system file defines how to run them, and drivers send their client operations.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 
-mod log_reports;
-pub mod maelstrom;
-pub mod system_file;
+mod checker;
+pub mod crash_states;
+pub mod credentials;
+pub mod data_paths;
+pub mod driver;
+mod durability;
+pub mod environment;
+pub mod failed_writes;
+pub mod feasible;
+pub mod installed;
+pub mod layout;
+pub mod load;
+mod padding;
+pub mod protocol;
+pub mod repertoire;
+pub mod schema;
+mod syntax;
+mod system;
+pub mod systems;
+pub mod targets;
+pub mod try_system;
+mod unreadable;
+pub mod workloads;
+
+pub use system::{CUSTOM_WORKLOAD, CustomWorkload, ExternalSystem};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use perjury_checker::{History, Options};
 use perjury_engine::checks;
-use perjury_external::system_file::ExternalSystem;
+use perjury_external::ExternalSystem;
 use perjury_results::Evidence;
 use perjury_verdict::NamedFailure;
 use perjury_verdict::failure_kinds::hidden::{Hidden, check_past, masked_properties};

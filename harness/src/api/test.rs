@@ -11,9 +11,9 @@ use perjury_engine::repeat::shell_quote;
 use perjury_engine::{
     Environment, Event, Events, Rerun, RunOptions, SavedImage, StoredRun, Target, TestSpec,
 };
-use perjury_external::maelstrom::MaelstromNodes;
-use perjury_external::system_file::driver::EmbeddedDriver;
-use perjury_external::system_file::{ExternalSystem, credentials};
+use perjury_external::driver::EmbeddedDriver;
+use perjury_external::{ExternalSystem, credentials};
+use perjury_maelstrom::MaelstromNodes;
 use perjury_results::RunStore;
 use perjury_runner::exit;
 

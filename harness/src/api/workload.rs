@@ -70,7 +70,7 @@ impl SharedWorkload {
         }
     }
 
-    pub fn into_builder(self) -> perjury_external::system_file::CustomWorkload {
+    pub fn into_builder(self) -> perjury_external::CustomWorkload {
         Box::new(move || Box::new(self.clone()))
     }
 
@@ -81,7 +81,7 @@ impl SharedWorkload {
 
 impl perjury_workloads::Workload for SharedWorkload {
     fn name(&self) -> &'static str {
-        perjury_external::system_file::CUSTOM_WORKLOAD
+        perjury_external::CUSTOM_WORKLOAD
     }
 
     fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call {

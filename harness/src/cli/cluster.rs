@@ -3,9 +3,9 @@
 use std::io::Write;
 use std::path::Path;
 
-use perjury_external::system_file::environment::{ExternalCluster, ExternalConfig};
-use perjury_external::system_file::feasible;
-use perjury_external::system_file::schema::SystemFile;
+use perjury_external::environment::{ExternalCluster, ExternalConfig};
+use perjury_external::feasible;
+use perjury_external::schema::SystemFile;
 use perjury_runner::{Action, Input, exit};
 
 use super::args::NetworkArg;

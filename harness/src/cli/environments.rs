@@ -1,8 +1,8 @@
 //! Selects the environment for a test target or a stored run.
 
 use perjury_engine::{Environment, Target};
-use perjury_external::maelstrom::MaelstromNodes;
-use perjury_external::system_file::ExternalSystem;
+use perjury_external::ExternalSystem;
+use perjury_maelstrom::MaelstromNodes;
 use perjury_node::BundledSystem;
 use perjury_results::TestRecord;
 

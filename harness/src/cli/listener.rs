@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use perjury_engine::{Event, Events, RunOptions};
-use perjury_external::maelstrom::parse_settings;
+use perjury_maelstrom::parse_settings;
 use perjury_results::TestRecord;
 
 use super::interrupt::InterruptGuard;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 
 use perjury_engine::repeat::shell_quote;
-use perjury_external::maelstrom::{DEFAULT_WORKLOAD, parse_settings, settings};
+use perjury_maelstrom::{DEFAULT_WORKLOAD, parse_settings, settings};
 
 use super::CommandError;
 use super::args::TestArgs;

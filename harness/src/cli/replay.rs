@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use perjury_engine::{RunOptions, SavedImage, TestSpec, execute, replay_image};
-use perjury_external::system_file::credentials;
+use perjury_external::credentials;
 use perjury_node::BundledSystem;
 use perjury_simulator::{Comparison, ExpectedOutcome, ReplayCase};
 

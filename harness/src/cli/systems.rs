@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use perjury_engine::Guarantee;
-use perjury_external::system_file::installed;
-use perjury_external::system_file::schema::SystemFile;
-use perjury_external::system_file::systems;
-use perjury_external::system_file::workloads::serves_workload;
+use perjury_external::installed;
+use perjury_external::schema::SystemFile;
+use perjury_external::systems;
+use perjury_external::workloads::serves_workload;
 use perjury_systems::registry::{SYSTEMS, System};
 
 use super::CommandError;

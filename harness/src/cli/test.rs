@@ -1,7 +1,7 @@
 //! `perjury test`: runs a test and prints its verdict.
 
 use perjury_engine::{StoredRun, repeat};
-use perjury_external::system_file::systems;
+use perjury_external::systems;
 use perjury_node::BundledSystem;
 use perjury_runner::exit;
 

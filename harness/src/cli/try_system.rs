@@ -11,9 +11,9 @@ use super::listener::{self, Detail};
 use super::parse::setting;
 use super::repeat::{program_invocation, shell_quote};
 use super::{CommandError, Outcome};
-use perjury_external::system_file::environment::{ExternalCluster, ExternalConfig};
-use perjury_external::system_file::try_system::{Report, Trial, TrialError, try_partition_network};
-use perjury_external::system_file::{feasible, repertoire, targets};
+use perjury_external::environment::{ExternalCluster, ExternalConfig};
+use perjury_external::try_system::{Report, Trial, TrialError, try_partition_network};
+use perjury_external::{feasible, repertoire, targets};
 use perjury_nemesis::faults::upgrade;
 
 /// The options of `try`.

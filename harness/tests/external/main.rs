@@ -26,8 +26,8 @@ use std::process::{Command, ExitCode, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use perjury_external::system_file::environment::{ExternalCluster, ExternalConfig};
-use perjury_external::system_file::schema::SystemFile;
+use perjury_external::environment::{ExternalCluster, ExternalConfig};
+use perjury_external::schema::SystemFile;
 use perjury_inject::net::LoopbackNet;
 use perjury_nemesis::{ClockFault, Crash, Node, ResolvedFault};
 use perjury_runner::{Action, Input};

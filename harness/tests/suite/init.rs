@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use perjury_external::system_file::systems;
+use perjury_external::systems;
 
 fn init(folder: &Path, arguments: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_perjury"));

@@ -3,8 +3,8 @@
 use std::ops::RangeInclusive;
 
 use perjury_engine::TestSpec;
-use perjury_external::system_file::load::{self, LoadOption};
-use perjury_external::system_file::schema::SystemFile;
+use perjury_external::load::{self, LoadOption};
+use perjury_external::schema::SystemFile;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
@@ -174,7 +174,7 @@ mod tests {
     use std::time::Duration;
 
     use perjury_engine::Target;
-    use perjury_external::system_file::systems;
+    use perjury_external::systems;
 
     use super::*;
 

@@ -24,7 +24,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use perjury_engine::{Environment, Error, Result, TestSpec};
-use perjury_external::system_file::credentials;
+use perjury_external::credentials;
 use perjury_results::hunt::{HuntCoverage, HuntCrashStates, describe_finding};
 use perjury_results::{Evidence, RunOutcome, plural};
 use perjury_runner::exit;

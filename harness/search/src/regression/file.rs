@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use perjury_engine::{Error, Events, Result, Target, TestSpec};
-use perjury_external::system_file::protocol::secrets::REDACTED;
+use perjury_external::protocol::secrets::REDACTED;
 use perjury_nemesis::Plan;
 use perjury_verdict::regression::{ALLOWABLE_GAPS, Rate, RequiredCoverage};
 use serde::{Deserialize, Serialize};

@@ -6,7 +6,7 @@ mod paths;
 use std::path::{Path, PathBuf};
 
 use perjury_engine::{Environment, Error, Events, Result, Target, TestSpec};
-use perjury_external::system_file::systems;
+use perjury_external::systems;
 use perjury_results::regression::RegressionResult;
 use perjury_results::{Evidence, RunOutcome, plural};
 use perjury_verdict::ExcuseKind;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use perjury_external::system_file::schema::SystemFile;
+use perjury_external::schema::SystemFile;
 use perjury_nemesis::{ExternalFault, Fault, Grudge, Node, ResolvedFault, Shape, Situation, Target};
 use perjury_results::Evidence;
 

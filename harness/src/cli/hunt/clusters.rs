@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use perjury_checker::words::sanitize_lines;
 use perjury_engine::{Bundled, TestSpec};
-use perjury_external::system_file::schema::SystemFile;
-use perjury_external::system_file::{credentials, data_paths, systems};
+use perjury_external::schema::SystemFile;
+use perjury_external::{credentials, data_paths, systems};
 use perjury_results::hunt::{HuntCoverage, HuntRecord, KINDS_VERSION};
 use perjury_results::{LATEST, MachineLimits, plural};
 use perjury_runner::exit;

@@ -7,8 +7,8 @@ mod recordings;
 use std::collections::BTreeMap;
 
 use perjury_engine::{Environment, Error, Events, Result, TestSpec};
-use perjury_external::system_file::schema::SystemFile;
-use perjury_external::system_file::{data_paths, feasible, load, repertoire, targets};
+use perjury_external::schema::SystemFile;
+use perjury_external::{data_paths, feasible, load, repertoire, targets};
 use perjury_nemesis::faults::failpoint::Effect;
 use perjury_nemesis::faults::graceful_restart;
 use perjury_nemesis::{FaultSort, NamedNemesis, Nemesis, catalogue, faults};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use perjury_engine::{Error, Result, TestSpec};
-use perjury_external::system_file::crash_states::{allows_fault, maintenance_faults, obstacle};
-use perjury_external::system_file::schema::CRASH_STATES;
+use perjury_external::crash_states::{allows_fault, maintenance_faults, obstacle};
+use perjury_external::schema::CRASH_STATES;
 use perjury_nemesis::faults::{graceful_restart, lagging_follower};
 use perjury_nemesis::{NamedNemesis, TargetClass};
 use rand::RngExt;

@@ -1,0 +1,330 @@
+//! The built-in driver: a separate process that sends the requests that a system file defines.
+
+use std::collections::HashMap;
+use std::io::{self, BufRead, Write};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::process::ExitCode;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use super::client::TemplateClient;
+use super::meaning::{Outcome, Rules};
+use super::message::{DriverConfig, Hello, RawExchange, Request, Response, SETUP, Welcome};
+use super::routes::{Route, Routes};
+use crate::layout::Layout;
+use crate::protocol::secrets::Secrets;
+use crate::protocol::{self, Connection, Destination, Exchange, Responder, Settings};
+use crate::schema::SystemFile;
+use crate::syntax::{ACCEPTS, ASK, READ_ALL, absolute_url};
+
+/// State that all clients share.
+struct DriverState {
+    system_file: SystemFile,
+    layout: Layout,
+    routes: Routes,
+    settings: Settings,
+    protocol: protocol::Open,
+}
+
+/// Runs the driver until its input ends.
+pub fn main() -> ExitCode {
+    match run() {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(why) => {
+            let _ = writeln!(std::io::stderr(), "{why}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run() -> Result<(), String> {
+    let mut lines = io::stdin().lock().lines();
+    let mut line = || match lines.next() {
+        Some(Ok(line)) => Some(line),
+        _ => None,
+    };
+    let Some(first) = line() else { return Ok(()) };
+    let hello: Hello = serde_json::from_str(&first).map_err(|error| error.to_string())?;
+    let mut config = hello
+        .system_file
+        .ok_or("the built-in driver needs a system file; only perjury itself can start it")?;
+    let mut shared = Arc::new(prepare(&config)?);
+    write_message(&Welcome {
+        hello: 1,
+        ops: shared.system_file.clients.operations.keys().cloned().collect(),
+    });
+    let mut clients: HashMap<usize, mpsc::Sender<(Arc<DriverState>, Request)>> = HashMap::new();
+    while let Some(line) = line() {
+        let request: Request = serde_json::from_str(&line).map_err(|error| format!("{line}: {error}"))?;
+        if request.setup.len() > config.layout.from_setup.len() {
+            config.layout.from_setup.clone_from(&request.setup);
+            shared = Arc::new(prepare(&config)?);
+        }
+        let client = clients.entry(request.client).or_insert_with(|| {
+            let (orders, inbox) = mpsc::channel();
+            std::thread::spawn(move || serve_client(&inbox));
+            orders
+        });
+        // The client's thread runs until its sender is dropped.
+        let _ = client.send((Arc::clone(&shared), request));
+    }
+    Ok(())
+}
+
+fn prepare(config: &DriverConfig) -> Result<DriverState, String> {
+    let system_file = SystemFile::parse_cluster(&config.file, &config.folder, &config.text, &config.settings)
+        .map_err(|problems| problems.to_string())?;
+    let clients = &system_file.clients;
+    let mut settings = Settings {
+        certificate: clients
+            .certificate
+            .as_ref()
+            .map(|file| config.folder.join(file).display().to_string()),
+        insecure: clients.insecure,
+        secrets: Secrets::of(&system_file, config.layout.password.as_deref()),
+        services: protocol::grpc::Services::load(&system_file)?,
+        framing: clients.protocol.framing.clone(),
+        ..Settings::default()
+    };
+    for (index, value) in clients.from_setup.iter().enumerate() {
+        if let Some(text) = config.layout.from_setup.get(&value.name) {
+            settings.secrets.add_from_setup(index, text);
+        }
+    }
+    for process in &config.layout.processes {
+        for (port, address) in &process.ports {
+            let real = address.direct.to_string();
+            settings
+                .announced
+                .insert(address.announced.to_string(), real.clone());
+            settings
+                .announced
+                .insert(address.listen.to_string(), real.clone());
+            settings
+                .ports
+                .insert(real, (process.node.to_string(), port.clone()));
+        }
+    }
+    let routes = Routes::new(&system_file, &config.layout)?;
+    Ok(DriverState {
+        protocol: protocol::find_by_name(&routes.scheme)?,
+        system_file,
+        layout: config.layout.clone(),
+        routes,
+        settings,
+    })
+}
+
+fn write_message(message: &impl serde::Serialize) {
+    let Ok(mut line) = serde_json::to_string(message) else {
+        return;
+    };
+    line.push('\n');
+    let mut out = io::stdout().lock();
+    // If the control node has closed this pipe, the driver's input ends too.
+    let _ = out.write_all(line.as_bytes()).and_then(|()| out.flush());
+}
+
+/// Performs one client's operations in order.
+fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>) {
+    let mut connection: Option<Box<dyn Connection>> = None;
+    let mut http: Option<Box<dyn Connection>> = None;
+    for (shared, request) in inbox {
+        if request.delivery.reconnects {
+            connection = None;
+        }
+        let mut response = match &*request.f {
+            ACCEPTS => is_listening(&request),
+            ASK => with_connection(&mut http, protocol::http::open, &shared.settings, |http| {
+                let address = protocol::address_of(&request.node);
+                let node = shared
+                    .layout
+                    .node_at(address)
+                    .map_or("n1".to_owned(), |node| node.to_string());
+                // While no leader is known, the node itself stands in for it in the headers.
+                let route = shared.routes.find(&node, Some(&node));
+                let to = Destination {
+                    node,
+                    url: request.node.clone(),
+                    ..route.map(|route| route.to.clone()).unwrap_or_default()
+                };
+                read_all(&shared.layout, &request, &to, http)
+            }),
+            _ => with_connection(&mut connection, shared.protocol, &shared.settings, |connection| {
+                let Route { to, context } = match shared.routes.find(&request.node, request.leader.as_deref())
+                {
+                    Ok(route) => route,
+                    Err(why) => return not_sent(why),
+                };
+                connection.set_pipeline(request.connection);
+                if request.f == SETUP {
+                    return set_up(&shared.system_file, &request, to, connection);
+                }
+                if request.f == READ_ALL {
+                    let url = request.value.as_str().unwrap_or(&to.url).to_owned();
+                    return read_all(
+                        &shared.layout,
+                        &request,
+                        &Destination { url, ..to.clone() },
+                        connection,
+                    );
+                }
+                let asker = TemplateClient {
+                    system_file: &shared.system_file,
+                    context,
+                    to,
+                    raw: request.raw,
+                };
+                let mut response = asker.carry_out(&request, connection);
+                let node = shared
+                    .layout
+                    .node_at(connection.last_server().unwrap_or(to.address()));
+                response.node = node
+                    .map(|node| node.to_string())
+                    .filter(|node| *node != request.node);
+                response
+            }),
+        };
+        response.id = request.id;
+        write_message(&response);
+    }
+}
+
+fn not_sent(why: String) -> Response {
+    Response {
+        fail: Some(why),
+        ..Response::default()
+    }
+}
+
+/// Calls `act` with the connection, opening it first if necessary.
+fn with_connection(
+    connection: &mut Option<Box<dyn Connection>>,
+    open: protocol::Open,
+    settings: &Settings,
+    act: impl FnOnce(&mut dyn Connection) -> Response,
+) -> Response {
+    if connection.is_none() {
+        match open(settings) {
+            Ok(opened) => *connection = Some(opened),
+            Err(why) => return not_sent(why),
+        }
+    }
+    match connection {
+        Some(connection) => act(&mut **connection),
+        None => not_sent("no connection".to_owned()),
+    }
+}
+
+/// Sends a request outside the history. Returns the whole response, unclassified, and who gave it.
+fn read_all(
+    layout: &Layout,
+    request: &Request,
+    to: &Destination,
+    connection: &mut dyn Connection,
+) -> Response {
+    let mut got = connection.read_all(to, &request.key, Duration::from_millis(request.timeout_ms));
+    if let Exchange::Answered(reply) = &mut got {
+        let first = absolute_url(&request.key).map_or(to.address(), protocol::address_of);
+        let last = connection.last_server().unwrap_or(first);
+        let process = layout.process_at(last);
+        reply.responder = Some(Box::new(Responder {
+            name: process.map_or(last, |process| &process.name).to_owned(),
+            // A URL may leave out the port.
+            is_redirected: last != first && !last.starts_with(&format!("{first}:")),
+        }));
+    }
+    let sent = request.key.clone();
+    Response {
+        ok: true,
+        raw: vec![RawExchange { sent, got }],
+        ..Response::default()
+    }
+}
+
+/// Runs one line of the client `setup`.
+fn set_up(
+    system_file: &SystemFile,
+    request: &Request,
+    to: &Destination,
+    connection: &mut dyn Connection,
+) -> Response {
+    let limit = Duration::from_millis(request.timeout_ms);
+    let got = connection.exchange(to, &request.key, limit);
+    let response = match Rules::new(system_file, SETUP).classify(&got) {
+        Outcome::Failed(why) | Outcome::Indeterminate(why) | Outcome::Unreadable(why) => not_sent(why),
+        success => success.into_response(),
+    };
+    let sent = request.key.clone();
+    Response {
+        raw: vec![RawExchange { sent, got }],
+        ..response
+    }
+}
+
+/// Checks whether an address accepts connections.
+fn is_listening(request: &Request) -> Response {
+    let limit = Duration::from_millis(request.timeout_ms.max(1));
+    let connected = request
+        .key
+        .parse::<SocketAddr>()
+        .map_err(|error| error.to_string())
+        .and_then(|address| {
+            let connect =
+                |address| TcpStream::connect_timeout(&address, limit).map_err(|error| error.to_string());
+            connect(address).or_else(|why| match address.ip() == Ipv4Addr::LOCALHOST {
+                true => connect((Ipv6Addr::LOCALHOST, address.port()).into()),
+                false => Err(why),
+            })
+        });
+    match connected {
+        Ok(_) => Response {
+            ok: true,
+            ..Response::default()
+        },
+        Err(why) => not_sent(why),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A mock connection whose responses all come from this address.
+    struct EndsAt(&'static str);
+
+    impl Connection for EndsAt {
+        fn exchange(&mut self, _: &Destination, _: &str, _: Duration) -> Exchange {
+            Exchange::Answered(Default::default())
+        }
+
+        fn last_server(&self) -> Option<&str> {
+            Some(self.0)
+        }
+    }
+
+    #[test]
+    fn the_response_to_a_query_names_its_server() {
+        let to = Destination {
+            url: "http://a:1".to_owned(),
+            ..Destination::default()
+        };
+        for (line, server, is_redirected) in [
+            ("GET /dump", "a:1", false),
+            ("GET /dump", "a:12", true),
+            ("GET http://b/dump", "b:80", false),
+            ("GET http://b/dump", "a:1", true),
+        ] {
+            let request = Request {
+                key: line.to_owned(),
+                ..Request::default()
+            };
+            let response = read_all(&Layout::default(), &request, &to, &mut EndsAt(server));
+            let expected = Some(Box::new(Responder {
+                name: server.to_owned(),
+                is_redirected,
+            }));
+            assert!(matches!(&response.raw[0].got, Exchange::Answered(reply) if reply.responder == expected));
+        }
+    }
+}

@@ -1,0 +1,444 @@
+//! Sends the requests that a system file defines for an operation. [`super::meaning`] classifies each response.
+
+use std::borrow::Cow;
+use std::time::{Duration, Instant, SystemTime};
+
+use minijinja::value::Serde;
+use minijinja::{Value, context};
+use perjury_verdict::requests::Contact;
+use perjury_workloads::kafka::{COMPACTED, WATCH};
+use perjury_workloads::operations;
+use serde_json::Value as Json;
+
+use super::meaning::{
+    MAX_QUOTED_CHARS, Outcome, Rules, answer_context, history_result, is_read, normalize, with_reads,
+};
+use super::message::{NO_LEADER, PRECONDITION, RawExchange, Request, Response};
+use super::preview::sends_bare_value;
+use crate::padding;
+use crate::protocol::text::recognize;
+use crate::protocol::{Connection, Destination, Exchange, Reply, json, zookeeper};
+use crate::schema::{ABORT, PAUSE_MS, RequestTemplate, SystemFile};
+use crate::syntax::is_http;
+
+/// The error of a transaction that `--aborts` rolled back.
+const ROLLED_BACK: &str = "rolled back on purpose";
+
+/// Performs operations as a system file defines them.
+pub struct TemplateClient<'a> {
+    /// The system file.
+    pub system_file: &'a SystemFile,
+    /// The template context for the target node.
+    pub context: &'a Value,
+    /// Where the node is.
+    pub to: &'a Destination,
+    /// Whether to return the raw requests and responses.
+    pub raw: bool,
+}
+
+impl TemplateClient<'_> {
+    /// Performs an operation.
+    pub fn carry_out(&self, request: &Request, connection: &mut dyn Connection) -> Response {
+        let (mut raws, began) = (Vec::new(), SystemTime::now());
+        let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
+        let operation = self.system_file.clients.operations.get(&request.f);
+        let variant = operation.map(|first| first.variants().nth(request.delivery.variant).unwrap_or(first));
+        connection.set_pause(Duration::from_millis(request.delivery.pause_ms.into()));
+        let outcome = match variant {
+            Some(action) if operations::find(&request.f).is_none_or(|row| !row.is_single_request) => {
+                self.run_sequence(request, action, connection, deadline, &mut raws)
+            }
+            Some(action) if action.uses("version") => {
+                self.run_versioned(request, action, connection, deadline, &mut raws)
+            }
+            Some(action) => {
+                let (outcome, _) =
+                    self.request_once(request, action, &Json::Null, connection, deadline, &mut raws);
+                outcome
+            }
+            None => Outcome::Failed(format!("the system file does not define `{}`", request.f)),
+        };
+        let failed = raws.last().filter(|_| !matches!(outcome, Outcome::Ok(_)));
+        let contact = failed.map(|raw| raw.got.contact(connection.last_contact()));
+        Response {
+            id: request.id,
+            responded: contact
+                .filter(|one| *one != Contact::NotStated)
+                .map(|one| one != Contact::NoResponse),
+            temporary: contact == Some(Contact::Busy),
+            unframed_since: raws
+                .iter()
+                .any(|raw| matches!(&raw.got, Exchange::Answered(reply) if reply.unframed))
+                .then_some(began),
+            raw: if self.raw { raws } else { Vec::new() },
+            ..outcome.into_response()
+        }
+    }
+
+    /// Sends an operation's requests in turn. The last response is its result.
+    fn run_sequence(
+        &self,
+        request: &Request,
+        action: &RequestTemplate,
+        connection: &mut dyn Connection,
+        deadline: Instant,
+        raws: &mut Vec<RawExchange>,
+    ) -> Outcome {
+        let (steps, to) = match self.render(request, action, &Json::Null) {
+            Ok((text, to)) => (split_requests(&text), to),
+            Err(why) => return Outcome::Failed(why),
+        };
+        let rules = Rules::new(self.system_file, &request.f)
+            .for_variant(action)
+            .for_key(&request.key);
+        let mut outcome = Outcome::Ok(Json::Null);
+        for (index, sent) in steps.iter().enumerate() {
+            let is_last = index + 1 == steps.len();
+            let left = deadline.saturating_duration_since(Instant::now());
+            let got = match request.listen_ms.filter(|_| is_last) {
+                Some(listen_ms) => connection.listen(&to, sent, Duration::from_millis(listen_ms), left),
+                None => connection.exchange(&to, sent, left),
+            };
+            let got = recognize(action.response.as_ref(), got);
+            outcome = match &got {
+                _ if !is_last => rules.for_earlier_request().classify(&got),
+                Exchange::Answered(reply) if request.f == WATCH => classify_stream(&rules, reply),
+                _ => rules.classify(&got),
+            };
+            raws.push(RawExchange {
+                sent: with_headers(sent.clone(), action, &to),
+                got,
+            });
+            match outcome {
+                Outcome::Ok(_) => {}
+                // An earlier request may have had the effect.
+                Outcome::Failed(why) if index > 0 && why != PRECONDITION && why != COMPACTED => {
+                    return Outcome::Indeterminate(why);
+                }
+                _ => break,
+            }
+        }
+        without_padding(self.system_file, outcome, request)
+    }
+
+    /// Reads the version, then sends the conditional request. Both are one operation: a version conflict between them is
+    /// retried, not reported as a failed comparison.
+    fn run_versioned(
+        &self,
+        request: &Request,
+        action: &RequestTemplate,
+        connection: &mut dyn Connection,
+        deadline: Instant,
+        raws: &mut Vec<RawExchange>,
+    ) -> Outcome {
+        let (Some(read), Some(version)) = (
+            self.system_file.clients.operations.get("read"),
+            &self.system_file.clients.version,
+        ) else {
+            return Outcome::Failed("the version cannot be read".to_owned());
+        };
+        // The read has no effect, so any error so far is a definite failure.
+        let no_version = |why: String| Outcome::Failed(format!("the version cannot be read: {why}"));
+        let reading = Request {
+            f: "read".to_owned(),
+            ..request.clone()
+        };
+        loop {
+            let (outcome, reply) = self.request_once(&reading, read, &Json::Null, connection, deadline, raws);
+            let value = match outcome {
+                Outcome::Ok(value) => value,
+                Outcome::Failed(why) => return Outcome::Failed(why),
+                Outcome::Indeterminate(why) | Outcome::Unreadable(why) => return no_version(why),
+            };
+            if request.f == "cas" {
+                match history_result("read", &Json::Null, &value) {
+                    Ok(value) if value == request.old => {}
+                    Ok(_) => return Outcome::Failed(PRECONDITION.to_owned()),
+                    Err(why) => return no_version(why),
+                }
+            }
+            let version = match reply.map(|reply| {
+                version.evaluate(&context! { key => request.key.as_str(), ..answer_context(&reply) })
+            }) {
+                Some(Ok(version)) => serde_json::to_value(&version).unwrap_or_default(),
+                Some(Err(why)) => return no_version(why),
+                None => Json::Null,
+            };
+            let (outcome, reply) = self.request_once(request, action, &version, connection, deadline, raws);
+            // Only a conflict is retried. After any other failure, such as one that `fail` wrongly claims, the next read could
+            // see this operation's own write and take it for a failed comparison.
+            let conflict = match &outcome {
+                Outcome::Failed(why)
+                    if why == PRECONDITION || zookeeper::CONFLICTS.contains(&why.as_str()) =>
+                {
+                    true
+                }
+                _ => reply.is_some_and(|reply| reply.status == 412),
+            };
+            if !conflict {
+                return outcome;
+            }
+            if Instant::now() >= deadline {
+                return Outcome::Failed("version conflicts until the timeout".to_owned());
+            }
+        }
+    }
+
+    /// The text of a request and its destination with the headers, or why it cannot be sent.
+    pub(super) fn render(
+        &self,
+        request: &Request,
+        action: &RequestTemplate,
+        version: &Json,
+    ) -> Result<(String, Cow<'_, Destination>), String> {
+        let present = |value: &Json| match value {
+            Json::Null => Value::UNDEFINED,
+            value => Value::from(Serde(value)),
+        };
+        let mut shared = self.context.clone();
+        if request.f == "cas" {
+            // These are undefined for a missing key, and a setting of the same name must not fill them in.
+            let names = self.context.try_iter().into_iter().flatten();
+            let names = names.filter(|name| !matches!(name.as_str(), Some("old" | "version")));
+            shared = Value::from_pairs(
+                names.filter_map(|name| Some((name.clone(), self.context.get_item(&name).ok()?))),
+            );
+        }
+        let mut context = context! {
+            key => request.key.as_str(),
+            value => present(&request.value),
+            old => present(&request.old),
+            new => present(&request.new),
+            steps => present(&request.value),
+            version => present(version),
+            ..shared
+        };
+        match request.f.as_str() {
+            "txn" => {
+                let arguments = [
+                    (ABORT, Value::from(request.delivery.aborts)),
+                    (PAUSE_MS, Value::from(request.delivery.pause_ms)),
+                ];
+                let taken = arguments
+                    .into_iter()
+                    .filter(|(name, _)| self.system_file.takes_argument(action, name));
+                context = context! { ..Value::from_pairs(taken), ..context };
+            }
+            "poll" => context = context! { offset => present(&request.value), ..context },
+            "watch" => {
+                context = context! { revision => present(&request.value), listen_ms => request.listen_ms, ..context }
+            }
+            _ => {}
+        }
+        if let Some(request_id) = &request.request_id {
+            context = context! { request_id => request_id.as_str(), ..context };
+        }
+        let size = Value::from_pairs([(padding::SIZE_VARIABLE, request.delivery.value_size)]);
+        let context = context! { ..size, ..context };
+        let explain = |why| match request.leader.is_none() && action.uses("leader") {
+            true => NO_LEADER.to_owned(),
+            false => format!("`{}`: {why}", request.f),
+        };
+        let mut to = Cow::Borrowed(self.to);
+        for (name, value) in &action.headers {
+            to.to_mut()
+                .set_header(name, value.template.fill(&context).map_err(explain)?.trim());
+        }
+        Ok((action.text.template.fill(&context).map_err(explain)?, to))
+    }
+
+    fn request_once(
+        &self,
+        request: &Request,
+        action: &RequestTemplate,
+        version: &Json,
+        connection: &mut dyn Connection,
+        deadline: Instant,
+        raws: &mut Vec<RawExchange>,
+    ) -> (Outcome, Option<Reply>) {
+        let (text, to) = match self.render(request, action, version) {
+            Ok(rendered) => rendered,
+            Err(why) => return (Outcome::Failed(why), None),
+        };
+        let left = deadline.saturating_duration_since(Instant::now());
+        let exchange = recognize(action.response.as_ref(), connection.exchange(&to, &text, left));
+        raws.push(RawExchange {
+            sent: with_headers(text, action, &to),
+            got: exchange.clone(),
+        });
+        let f = request.f.as_str();
+        let rules = Rules::new(self.system_file, f)
+            .for_variant(action)
+            .for_key(&request.key);
+        if request.delivery.aborts {
+            return match rules.for_earlier_request().classify(&exchange) {
+                Outcome::Ok(_) => (Outcome::Failed(ROLLED_BACK.to_owned()), None),
+                other => (other, None),
+            };
+        }
+        let Exchange::Answered(mut reply) = exchange else {
+            return (rules.classify(&exchange), None);
+        };
+        if f == "txn"
+            && action.meaning.is_none()
+            && let Err(why) = select_reads(&request.value, &mut reply)
+        {
+            return (Outcome::Unreadable(why), None);
+        }
+        // The expression of a plain write is about the last command, even if that is `WAIT`.
+        if let Some(count) = reply
+            .waited
+            .take()
+            .filter(|_| !matches!(f, "read" | "members" | "txn" | "cas"))
+        {
+            (reply.text, reply.json) = (count.to_string(), count);
+        }
+        let outcome = match (rules.classify_reply(&reply), f) {
+            (Outcome::Ok(value), "read" | "members") => Outcome::Ok(normalize(value)),
+            (Outcome::Ok(result), "txn") => complete_transaction(&request.value, normalize(result), &reply),
+            (other, _) => other,
+        };
+        (without_padding(self.system_file, outcome, request), Some(reply))
+    }
+}
+
+fn without_padding(system_file: &SystemFile, outcome: Outcome, request: &Request) -> Outcome {
+    let size = request.delivery.value_size;
+    match outcome {
+        Outcome::Ok(result) if size > 0 => {
+            let may_be_bare = || sends_bare_value(system_file, &request.f);
+            Outcome::Ok(padding::restore(&request.f, result, size, may_be_bare))
+        }
+        other => other,
+    }
+}
+
+/// A request with the operation's own headers, for display.
+fn with_headers(mut text: String, action: &RequestTemplate, to: &Destination) -> String {
+    for (name, value) in action
+        .headers
+        .iter()
+        .filter_map(|(name, _)| to.headers.get_key_value(name))
+    {
+        text += &format!(" [{name}: {value}]");
+    }
+    text
+}
+
+/// A transaction's steps with its reads. The result is the value of its only read, or a list with one value for each.
+fn complete_transaction(steps: &Json, result: Json, reply: &Reply) -> Outcome {
+    let reads = steps
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|step| is_read(step));
+    let values = match (result, reads.count()) {
+        (Json::Bool(false), _) => return Outcome::Indeterminate(reply.summary_line(MAX_QUOTED_CHARS)),
+        (Json::Array(values), 0 | 2..) => values,
+        (value @ Json::Object(_), _) | (value, 1) => vec![value],
+        _ => Vec::new(),
+    };
+    with_reads(steps, values).map_or_else(Outcome::Unreadable, Outcome::Ok)
+}
+
+/// Keeps one SQL result for each read of a transaction. A query after `COMMIT` is not necessarily one of its reads.
+fn select_reads(steps: &Json, reply: &mut Reply) -> Result<(), String> {
+    let Some(mut rows) = reply.rows.take() else {
+        return Ok(());
+    };
+    let reads = steps
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|step| is_read(step))
+        .count();
+    let returned = rows.values.len();
+    if reads > 0 && reads != returned && reads != rows.before_commit {
+        return Err(format!(
+            "reads in the transaction: {reads}; statements that returned rows: {returned}"
+        ));
+    }
+    rows.values.truncate(reads);
+    reply.json = if reads == 1 {
+        rows.values.remove(0)
+    } else {
+        rows.values.into()
+    };
+    reply.text.clear();
+    Ok(())
+}
+
+/// A watch's response is one JSON document, or a stream with one on each line. The events before an error count.
+fn classify_stream(rules: &Rules<'_>, reply: &Reply) -> Outcome {
+    if !reply.json.is_null() || reply.error.is_some() || reply.status == 0 || reply.status == 204 {
+        return rules.classify_reply(reply);
+    }
+    let mut events = Vec::new();
+    // Server-sent events have other fields besides their data.
+    let is_field = |line: &str| {
+        ["event:", "id:", "retry:", ":"]
+            .iter()
+            .any(|field| line.starts_with(field))
+    };
+    let lines = reply
+        .text
+        .lines()
+        .filter(|line| !is_field(line))
+        .map(|line| line.strip_prefix("data:").unwrap_or(line).trim());
+    let head = Reply {
+        status: reply.status,
+        headers: reply.headers.clone(),
+        ..Reply::default()
+    };
+    for line in lines.filter(|line| !line.is_empty()) {
+        let message = Reply {
+            text: line.to_owned(),
+            json: json::parse(line).unwrap_or_default(),
+            ..head.clone()
+        };
+        match rules.classify_reply(&message) {
+            Outcome::Ok(Json::Array(more)) => events.extend(more),
+            Outcome::Ok(Json::Null) => {}
+            other if events.is_empty() => return other,
+            _ => break,
+        }
+    }
+    Outcome::Ok(events.into())
+}
+
+/// Splits a rendered template into its HTTP requests.
+fn split_requests(text: &str) -> Vec<String> {
+    // Redis and SQL have `GET` and `DELETE` too.
+    let has_path = |line: &str| {
+        is_http(line)
+            && line
+                .split_whitespace()
+                .nth(1)
+                .is_some_and(|path| path.starts_with('/') || path.contains("://"))
+    };
+    let mut requests: Vec<String> = Vec::new();
+    for line in text.split_inclusive('\n') {
+        match requests.last_mut() {
+            Some(last) if !has_path(line) || !has_path(last) => last.push_str(line),
+            _ => requests.push(line.to_owned()),
+        }
+    }
+    requests.iter().map(|request| request.trim().to_owned()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_http_requests_are_split() {
+        assert_eq!(
+            split_requests("POST /a {\n}\n  POST /b"),
+            ["POST /a {\n}", "POST /b"]
+        );
+        assert_eq!(
+            split_requests("DELETE FROM a;\nDELETE FROM b"),
+            ["DELETE FROM a;\nDELETE FROM b"]
+        );
+    }
+}

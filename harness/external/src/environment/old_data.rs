@@ -1,0 +1,276 @@
+//! Checks that a cluster starts empty. The checkers assume that, and would take an earlier run's values for a violation.
+//!
+//! When a node has served its first probe, the probe's client reads the workload's first keys there, and the runner waits.
+//! That is repeated after the writes of the trial of fresh keys, because a Raft leader may apply old entries only with a new one.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use perjury_checker::{Function, History, Operation, Outcome, Value};
+use perjury_engine::event_loop::Inbox;
+use perjury_runner::{HarnessError, HarnessErrorKind, Input, TRIAL_VALUES};
+use perjury_verdict::{Doubt, DoubtKind};
+use perjury_workloads::Call;
+use serde_json::Value as Json;
+
+use super::ExternalCluster;
+use super::outside_files::FRESH_DIRECTORY_HINT;
+use super::queries::QueryPurpose;
+use crate::driver::message::{Request, Response};
+use crate::protocol::abbreviate;
+use crate::schema::{key_of, required_keys};
+
+/// Every run of a named workload begins with these.
+const FIRST_KEYS: [&str; 3] = ["k0", "k1", "k2"];
+
+const LEAST_TIMEOUT_MS: u64 = 3_000;
+
+/// How often a node's reads are repeated while it is temporarily unavailable.
+const MAX_RETRIES: u32 = 25;
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// How long a driver may take beyond a timeout.
+const GRACE: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Default)]
+pub(super) struct OldDataCheck {
+    /// Whether the run is in its start phase.
+    pub is_starting: bool,
+    /// The values that the trial of fresh keys has written. A store with fixed keys may put them anywhere.
+    written: BTreeSet<i64>,
+    /// The probes that await a response, by id.
+    probes: BTreeMap<u64, Request>,
+    /// The clients whose probes have succeeded.
+    clients: BTreeSet<usize>,
+    /// By the id of their current request.
+    running: BTreeMap<u64, NodeCheck>,
+}
+
+#[derive(Debug)]
+struct NodeCheck {
+    probe: Request,
+    /// The first one awaits its response.
+    calls: VecDeque<Call>,
+    /// Its previous result. A value that does not repeat is no stored data, and is left to the checkers.
+    found: Option<Json>,
+    retries: u32,
+    /// Whether the deadline is that of the pause before a retry.
+    is_paused: bool,
+    deadline: Instant,
+}
+
+impl OldDataCheck {
+    pub fn note_request(&mut self, request: &Request) {
+        if request.f == "write" {
+            self.written
+                .extend(number_of(&request.value).filter(|_| self.is_starting));
+        } else if self.is_starting {
+            self.probes.insert(request.id, request.clone());
+        }
+    }
+
+    fn has_written(&self, result: &Json) -> bool {
+        number_of(result).is_some_and(|value| self.written.contains(&value))
+    }
+}
+
+/// Whether a result contains what workloads write: a positive integer, perhaps as a padded string.
+fn has_data(result: &Json) -> bool {
+    match result {
+        Json::Array(items) => items.iter().any(has_data),
+        Json::String(text) => text.starts_with(|c| matches!(c, '1'..='9')),
+        other => other.as_i64() > Some(0),
+    }
+}
+
+/// An integer, which may be padded.
+pub(super) fn number_of(value: &Json) -> Option<i64> {
+    value
+        .as_i64()
+        .or_else(|| value.as_str()?.split('_').next()?.parse().ok())
+}
+
+fn is_from_trial(result: &Json) -> bool {
+    number_of(result).is_some_and(|value| TRIAL_VALUES.contains(&value))
+}
+
+/// The read of a key, if the workload has one that changes nothing and expects no initial value.
+fn read_of(workload: &str, key: &str) -> Option<Call> {
+    let needs = |operation| required_keys(workload).contains(&operation);
+    let (f, key, value) = if needs("read") || needs("members") {
+        (Function::Read, key, Value::Nil)
+    } else if needs("txn") && workload != "bank" {
+        (
+            Function::Txn,
+            "",
+            vec![Value::from(vec!["r".into(), key.into(), Value::Nil])].into(),
+        )
+    } else {
+        return None;
+    };
+    Some(Call {
+        f,
+        key: key.into(),
+        value,
+    })
+}
+
+impl ExternalCluster {
+    /// Sends the retries that are due, gives up on a driver that does not respond, and returns the next deadline.
+    pub(super) fn poll_old_data(&mut self, now: Instant, inbox: &mut Inbox) -> Option<Instant> {
+        while let Some((&id, _)) = self
+            .old_data
+            .running
+            .iter()
+            .find(|(_, check)| check.deadline <= now)
+        {
+            if let Some(check) = self.old_data.running.remove(&id).filter(|check| check.is_paused) {
+                self.send_check_request(NodeCheck {
+                    is_paused: false,
+                    ..check
+                });
+            }
+            inbox.push(Input::HoldStart(!self.old_data.running.is_empty()));
+        }
+        self.old_data.running.values().map(|check| check.deadline).min()
+    }
+
+    /// Advances the check if the response is to a probe or to one of its own requests.
+    pub(super) fn check_old_data(&mut self, response: &Response, inbox: &mut Inbox) {
+        if let Some(probe) = self.old_data.probes.remove(&response.id) {
+            if !response.ok || !self.old_data.is_starting || !self.old_data.clients.insert(probe.client) {
+                return;
+            }
+            let ignores_key = probe.f == "read"
+                && self
+                    .system_file
+                    .clients
+                    .operations
+                    .get("read")
+                    .is_some_and(|read| !read.uses("key"));
+            // No run writes the probe's key, so its value is a placeholder or a phantom.
+            if has_data(&response.value)
+                && !ignores_key
+                && !is_from_trial(&response.value)
+                && !self.old_data.has_written(&response.value)
+            {
+                self.old_data.is_starting = false;
+                return;
+            }
+            self.send_check_request(NodeCheck {
+                calls: FIRST_KEYS
+                    .iter()
+                    .filter_map(|key| read_of(&self.workload, key))
+                    .collect(),
+                probe,
+                found: None,
+                retries: 0,
+                is_paused: false,
+                deadline: Instant::now(),
+            });
+        } else if let Some(mut check) = self.old_data.running.remove(&response.id) {
+            if response.temporary && check.retries < MAX_RETRIES {
+                check.retries += 1;
+                (check.is_paused, check.deadline) = (true, Instant::now() + RETRY_PAUSE);
+                self.old_data.running.insert(response.id, check);
+            } else if !response.ok || self.old_data.has_written(&response.value) || !has_data(&response.value)
+            {
+                let key = check
+                    .calls
+                    .pop_front()
+                    .filter(|call| call.f == Function::Read)
+                    .map(|call| call.key);
+                if let Some((key, found)) = key.zip(check.found.take()) {
+                    self.responses.strays.on_read(&key, &found);
+                }
+                self.send_check_request(check);
+            } else if check.found.is_none() {
+                check.found = Some(response.value.clone());
+                self.send_check_request(check);
+            } else if check.found.as_ref() == Some(&response.value) {
+                self.old_data = OldDataCheck::default();
+                inbox.push(Input::HarnessError(self.old_data_error(&check, &response.value)));
+            }
+        } else {
+            return;
+        }
+        inbox.push(Input::HoldStart(!self.old_data.running.is_empty()));
+    }
+
+    fn send_check_request(&mut self, mut check: NodeCheck) {
+        let Some(call) = check.calls.front() else { return };
+        let f = match self.system_file.clients.has_driver() {
+            true => call.f.name(),
+            false => key_of(&self.workload, &call.f),
+        };
+        let timeout_ms = check.probe.timeout_ms.max(LEAST_TIMEOUT_MS);
+        let id = self.queries.register(QueryPurpose::Waited);
+        self.send_to_clients(Request {
+            id,
+            f: f.to_owned(),
+            request_id: self.new_request_id(f),
+            key: call.key.to_string(),
+            value: serde_json::json!(call.value),
+            timeout_ms,
+            ..check.probe.clone()
+        });
+        check.deadline = Instant::now() + Duration::from_millis(timeout_ms) + GRACE;
+        self.old_data.running.insert(id, check);
+    }
+
+    /// A queue cannot be read before the test, since a dequeue may wait and then take one of the test's messages. So this looks
+    /// at the first message that each queue delivered.
+    pub(super) fn find_old_messages(&self, history: &History) -> Option<Doubt> {
+        let named = |name| {
+            history
+                .operations
+                .iter()
+                .filter(move |one: &&Operation| one.f.name() == name)
+        };
+        let mut enqueued = HashMap::new();
+        for enqueue in named("enqueue") {
+            enqueued.entry(&enqueue.argument).or_insert(enqueue.invoked.index);
+        }
+        let is_new = |dequeue: &Operation| {
+            enqueued
+                .get(&dequeue.completion.value)
+                .is_some_and(|at| *at < dequeue.returned())
+        };
+        let delivered = named("dequeue")
+            .filter(|one| one.completion.outcome == Outcome::Ok && one.completion.value != Value::Nil);
+        let mut keys = BTreeSet::new();
+        let old = delivered
+            .clone()
+            .filter(|one| keys.insert(&one.key))
+            .find(|one| !is_new(one))?;
+        let value = serde_json::json!(old.completion.value);
+        if required_keys(&self.workload).is_empty() || !has_data(&value) || !delivered.clone().any(is_new) {
+            return None;
+        }
+        let message = format!(
+            "the queue began with the message {}, probably from an earlier run ({FRESH_DIRECTORY_HINT})",
+            abbreviate(&value.to_string(), 60)
+        );
+        Some(Doubt::new(DoubtKind::OldMessages, message))
+    }
+
+    fn old_data_error(&self, check: &NodeCheck, value: &Json) -> HarnessError {
+        let key = FIRST_KEYS[FIRST_KEYS.len() - check.calls.len()];
+        let other_fix = if is_from_trial(value) {
+            "; or delete the data and pass --fresh-keys off, since their trial wrote this value"
+        } else {
+            ""
+        };
+        let value = abbreviate(&self.secrets.redact(&value.to_string()), 60);
+        let files = self
+            .describe_outside_files()
+            .map(|files| format!("; it may be in {files}"));
+        let message = format!(
+            "the cluster started with old data, probably from an earlier run: {} returned {value} for {key} before any write to it{}\n\
+             hint: {FRESH_DIRECTORY_HINT}{other_fix}",
+            check.probe.node,
+            files.unwrap_or_default()
+        );
+        HarnessError::new(HarnessErrorKind::OldData, message)
+    }
+}

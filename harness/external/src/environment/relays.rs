@@ -1,0 +1,94 @@
+//! Starts the relays: one between the clients and the nodes, and one between each node and its stores.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::mpsc::Sender;
+
+use perjury_inject::host::Supervised;
+use perjury_inject::host::supervisor::{Report, SupervisorCommand, SupervisorHandle};
+use perjury_inject::net::relay::Relay;
+use perjury_inject::net::{Net, store_relay};
+use perjury_relay::Protocol;
+use perjury_runner::HarnessErrorKind;
+
+use super::LoopEvent;
+use super::failpoints::Failpoints;
+use crate::layout::Layout;
+use crate::schema::{StoreProtocol, SystemFile};
+
+/// Starts the clients' relay, and points the clients' addresses in `layout` at it.
+pub(super) fn start_relay(
+    net: &mut dyn Net,
+    program: Option<&Path>,
+    layout: &mut Layout,
+) -> io::Result<Relay> {
+    let mut relay = Relay::start(net, program)?;
+    for process in &mut layout.processes {
+        for address in process.ports.values_mut() {
+            address.direct = relay.forward(process.node, address.direct)?;
+        }
+    }
+    Ok(relay)
+}
+
+/// The relay of each program that uses a store, by its index.
+#[derive(Debug, Default)]
+pub(super) struct StoreRelays(BTreeMap<usize, SupervisorHandle>);
+
+impl StoreRelays {
+    /// Starts them, and adds their addresses to `layout`.
+    pub fn start(
+        net: &mut dyn Net,
+        program: Option<&Path>,
+        system_file: &SystemFile,
+        layout: &mut Layout,
+    ) -> io::Result<Self> {
+        let stores = Vec::from_iter(layout.processes.iter().filter_map(|process| {
+            let group = &system_file.groups[process.group];
+            Some((
+                process.ports.get(group.main_port()?)?.announced,
+                match group.store?.protocol {
+                    StoreProtocol::Http => Protocol::Http,
+                    StoreProtocol::S3 => Protocol::S3,
+                    StoreProtocol::Postgres => Protocol::Postgres,
+                    StoreProtocol::Redis => Protocol::Redis,
+                },
+            ))
+        }));
+        let mut relays = BTreeMap::new();
+        for (index, process) in layout.processes.iter().enumerate() {
+            if system_file.is_caller(&system_file.groups[process.group]) {
+                let (relay, addresses) = store_relay::start(net, program, process.node, &stores)?;
+                let links = stores.iter().map(|(store, _)| (process.node, *store));
+                layout.relays.extend(links.zip(addresses));
+                relays.insert(index, relay);
+            }
+        }
+        Ok(StoreRelays(relays))
+    }
+
+    pub fn forward_reports(&mut self, failpoints: &Failpoints, events: &Sender<LoopEvent>) {
+        for (&index, relay) in &mut self.0 {
+            let (failpoints, events) = (failpoints.clone(), events.clone());
+            relay.forward_reports(Box::new(move |report| {
+                if let Some(Report::Failed(why)) = failpoints.on_report(index, report) {
+                    // Sending fails only if the run is over.
+                    let _ = events.send(LoopEvent::Silent {
+                        what: "the relay to a store",
+                        kind: HarnessErrorKind::SupervisorFailed,
+                        why,
+                    });
+                }
+            }));
+        }
+    }
+
+    /// Sends a command to a program's relay, if it has one.
+    pub fn send(&mut self, index: usize, command: SupervisorCommand) {
+        if let Some(relay) = self.0.get_mut(&index) {
+            // The end of a relay is reported through its output.
+            let _ = relay.send_command(command);
+        }
+    }
+}

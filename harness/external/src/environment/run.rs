@@ -1,0 +1,276 @@
+//! Connects the cluster to the event loop: sends requests to drivers, and turns responses and other events into runner inputs.
+
+use std::time::{Duration, Instant};
+
+use perjury_checker::Value;
+use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
+use perjury_inject::host::supervisor::Report;
+use perjury_nemesis::{Node, ResolvedFault};
+use perjury_runner::{
+    Attempt, ClusterView, DRIVER_TIMEOUT, Failure, FinishedTest, HarnessError, HarnessErrorKind, Input,
+    Notice, PROBE_KEY, Phase,
+};
+use perjury_verdict::DiskConflictKind;
+
+use super::queries::{FIRST_QUERY_ID, QueryPurpose};
+use super::{ExternalCluster, LoopEvent, calls, leader, readiness};
+use crate::driver::message::Request;
+
+/// How long a driver may take to report an operation beyond its timeout.
+const GRACE: Duration = Duration::from_millis(500);
+
+/// What the cluster observed besides the history.
+pub struct Inspection {
+    /// The version of the system, if it was queried at the end.
+    pub version: Option<String>,
+    /// The failpoints that the nodes passed.
+    pub failpoints: perjury_results::failpoints::Hits,
+    /// The nodes' own output.
+    pub output: perjury_verdict::output::NodeOutput,
+    /// The checks of their data.
+    pub data: perjury_verdict::data::DataChecks,
+}
+
+impl ExternalCluster {
+    /// Runs a test to its end: passes inputs to `step`, performs its actions, and reports notices to `listener`.
+    pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Self {
+        if self.programs.instrumentation.recording.is_some() {
+            self.watch_outside_state();
+        }
+        // Exits need a time while the loop runs. It then returns the exact one.
+        self.began = Instant::now();
+        self.began = event_loop::run(&mut self, step, listener);
+        self
+    }
+
+    /// Completes the checks of the nodes' data, and stops the cluster. Returns what that data and the nodes' own output show.
+    pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
+        let data = self.finish_data_checks(finished);
+        self.responses.finish(finished);
+        let is_backend = |node: &Node| !self.serves_clients(*node);
+        finished.test.backends = (1..=finished.test.nodes).map(Node).filter(is_backend).collect();
+        for what in self.programs.failpoints.unreadable() {
+            self.progress.note(format_args!(
+                "warning: no fault could hit some requests, because the relay cannot read them: {what}"
+            ));
+        }
+        let version = self.query_late_version(finished);
+        let earlier = self.disk_conflicts();
+        let failpoints = self.programs.failpoints.hits();
+        let (output, late_crashes) = self.stop_and_inspect();
+        let at = finished.phases.last().map_or(0, |(_, at)| *at);
+        let crashes = late_crashes
+            .into_iter()
+            .map(|(node, reason)| Failure::NodeDied { node, at, reason });
+        finished.failures.extend(crashes);
+        finished.incidents.append(&mut self.exits.allowed);
+        finished.resends = self.resends.counts;
+        let old_messages = self.find_old_messages(&finished.history);
+        finished.doubts.extend(old_messages);
+        finished.disk_conflicts = self.disk_conflicts();
+        // The commands that are killed at the end have no effect on the result.
+        finished
+            .disk_conflicts
+            .retain(|one| earlier.contains(one) || one.kind == DiskConflictKind::OutsideDisk);
+        if let Some(error) = self.disk_error() {
+            finished.harness_errors.retain(|other| *other != error);
+            finished.harness_errors.insert(0, error);
+        }
+        Inspection {
+            failpoints,
+            version,
+            output,
+            data,
+        }
+    }
+
+    pub(super) fn send_to_clients(&mut self, request: Request) {
+        // If the driver does not accept the request, the operation times out and is indeterminate.
+        let _ = match &mut self.embedded {
+            Some(send) => send(request),
+            None => self
+                .clients
+                .as_mut()
+                .unwrap_or(&mut self.built_in_driver)
+                .send(&request),
+        };
+    }
+
+    /// Handles anything but the response to a client's attempt.
+    pub(super) fn on_event(&mut self, event: LoopEvent) -> Option<Input> {
+        match event {
+            LoopEvent::Answered(response) => match self.queries.close(response.id)? {
+                QueryPurpose::Leader { index } => {
+                    self.leaders
+                        .record_response(&self.system_file, &self.layout, index, &response)
+                }
+                QueryPurpose::Ready { index } => {
+                    let (querier, _, readiness) = self.pollers();
+                    return readiness.record(&querier, index, &response);
+                }
+                QueryPurpose::Listens { index } if response.ok => self.on_listens(index),
+                QueryPurpose::Procedure | QueryPurpose::DataCheck => self.queries.deliver(response),
+                QueryPurpose::Listens { .. } | QueryPurpose::Waited => {}
+            },
+            LoopEvent::Silent { what, kind, why } => {
+                let message = format!("{what} stopped responding: {why}");
+                return Some(Input::HarnessError(HarnessError::new(kind, message)));
+            }
+            LoopEvent::Reported { index, start, .. } if !self.programs.is_current(index, start) => {}
+            LoopEvent::Reported {
+                index,
+                report: Report::Refused(writes),
+                ..
+            } => {
+                let (reports, total) = &mut self.programs.get_mut(index).refusals;
+                (*reports, *total) = (*reports + 1, *total + writes);
+            }
+            LoopEvent::Reported {
+                index,
+                report: Report::Failed(why),
+                ..
+            } => {
+                self.on_listens(index);
+                self.kill_program(index);
+                let name = &self.programs.get(index).process.name;
+                if self.programs.disks {
+                    // It may have stopped in the middle of a write or a power failure.
+                    self.programs.disk_log.add_error(name, &why);
+                }
+                let message = format!("{name}: {why}");
+                return Some(Input::HarnessError(HarnessError::new(
+                    HarnessErrorKind::SupervisorFailed,
+                    message,
+                )));
+            }
+            LoopEvent::Reported { index, report, .. } if report.is_end() => {
+                return self.on_exit(index, &report);
+            }
+            LoopEvent::Reported { index, report, .. } => self.on_reported(index, report),
+            LoopEvent::Call(call) => call(self),
+            LoopEvent::Interrupted => {
+                self.procedures.is_interrupted = true;
+                return Some(Input::Interrupt);
+            }
+        }
+        None
+    }
+}
+
+impl Cluster for ExternalCluster {
+    fn send(&mut self, attempt: Attempt, inbox: &mut Inbox) {
+        let id = attempt.id;
+        let Some(call) = self.adapt_probe(attempt.call, id) else {
+            return inbox.answer(id, calls::success(Value::Nil));
+        };
+        let node = self.layout.client_node(&self.system_file, attempt.node);
+        self.recipients.insert(id, node);
+        let request = Request {
+            id,
+            client: attempt.client,
+            node: node.to_string(),
+            ..Request::default()
+        };
+        let request = self.request_for(&call, attempt.timeout_ms, request);
+        self.old_data.note_request(&request);
+        self.exits.is_in_trial |=
+            self.resends.phase == Phase::Start && request.f == "write" && request.key != PROBE_KEY;
+        self.send_operation(request);
+        inbox.await_answer(id, call, Duration::from_millis(attempt.timeout_ms) + GRACE);
+    }
+
+    fn inject_fault(&mut self, id: u32, fault: ResolvedFault, _: &mut Inbox) {
+        self.inject_or_heal(id, Some(fault));
+    }
+
+    fn heal_fault(&mut self, id: u32, _: &mut Inbox) {
+        self.inject_or_heal(id, None);
+    }
+
+    fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant> {
+        let deferred = self.poll_deferred();
+        let now = Instant::now();
+        let leader_pause = self.recovery_pause(leader::POLL_INTERVAL);
+        let ready_pause = self.recovery_pause(readiness::POLL_INTERVAL);
+        let (mut querier, leaders, _) = self.pollers();
+        leaders.poll(&mut querier, now, leader_pause);
+        self.poll_restarted(now);
+        let (mut querier, _, readiness) = self.pollers();
+        readiness.poll(&mut querier, now, ready_pause, inbox);
+        while let Some(response) = self.held.release(now, &self.programs.kills) {
+            self.on_response(response, inbox);
+        }
+        for input in self.faults.take_finished().collect::<Vec<_>>() {
+            if let Input::Healed { id, .. } = input {
+                self.exits.on_healed(id);
+                // A heal takes a moment to reach a node, unless it has started that node.
+                let delay = if self.resumption.is_some() {
+                    Duration::ZERO
+                } else {
+                    ready_pause
+                };
+                let (mut querier, _, readiness) = self.pollers();
+                readiness.reset(&mut querier, delay, inbox);
+            }
+            inbox.push(input);
+        }
+        [
+            deferred,
+            self.resend_due(),
+            self.sample_open_files(Instant::now()),
+            self.sample_output(inbox),
+            self.leaders.next(),
+            self.faults.next(),
+            self.readiness.next(),
+            self.held.next(),
+            self.poll_old_data(now, inbox),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
+    }
+
+    fn receive(&mut self, wait: Duration, inbox: &mut Inbox) -> bool {
+        let Ok(event) = self.events.recv_timeout(wait) else {
+            return false;
+        };
+        if let LoopEvent::Answered(response) = &event {
+            self.check_old_data(response, inbox);
+        }
+        match event {
+            LoopEvent::Answered(response) if response.id < FIRST_QUERY_ID => {
+                if response.unframed_since.is_some()
+                    && (self.restart_crashed || self.programs.may_any_exit() || self.may_store_fail())
+                {
+                    self.held.hold(response);
+                } else {
+                    self.on_response(response, inbox);
+                }
+            }
+            event => self
+                .on_event(event)
+                .into_iter()
+                .for_each(|input| inbox.push(input)),
+        }
+        true
+    }
+
+    fn current_view(&mut self) -> ClusterView {
+        self.leaders.view(&self.programs)
+    }
+
+    fn begin_phase(&mut self, phase: Phase, inbox: &mut Inbox) {
+        self.old_data.is_starting = phase == Phase::Start && self.resumption.is_none();
+        self.procedures.is_ending = phase > Phase::Main;
+        (self.resends.phase, self.exits.is_in_trial) = (phase, false);
+        self.start_data_checks(phase, inbox.instant_at(0) - Duration::from_nanos(self.start_ns()));
+        if phase == Phase::Recover {
+            let (mut querier, _, readiness) = self.pollers();
+            readiness.reset(&mut querier, Duration::ZERO, inbox);
+        }
+    }
+
+    fn timeout_error(&self) -> &'static str {
+        DRIVER_TIMEOUT
+    }
+}

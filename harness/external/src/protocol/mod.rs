@@ -1,0 +1,344 @@
+//! The built-in protocols, which send a request to a node and return its response.
+//!
+//! The system file classifies responses as successful, definitely failed or indeterminate, in the same way for all protocols. A
+//! protocol only identifies the requests that definitely had no effect.
+
+pub mod grpc;
+pub mod http;
+pub mod json;
+pub mod redis;
+pub mod secrets;
+mod sql;
+mod tcp;
+pub mod text;
+mod validate;
+pub mod zookeeper;
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use perjury_verdict::requests::Contact;
+use regex::Regex;
+use serde::{Deserialize, Serialize};
+
+use crate::schema::Framing;
+use secrets::Secrets;
+pub use validate::validate;
+
+/// Header names and their values.
+pub type Headers = BTreeMap<String, String>;
+
+/// Where a request goes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Destination {
+    /// The node's name: `n1`.
+    pub node: String,
+    /// The URL at which clients reach it: `redis://127.0.0.1:21001`.
+    pub url: String,
+    /// Sent with each request, where the protocol has headers.
+    pub headers: Headers,
+    /// The headers for each node, in case the request is redirected there.
+    pub peer_headers: BTreeMap<String, Headers>,
+}
+
+impl Destination {
+    /// Replaces a header, also after a redirect. An empty value removes it.
+    pub fn set_header(&mut self, name: &str, value: &str) {
+        for headers in self.peer_headers.values_mut().chain([&mut self.headers]) {
+            headers.retain(|other, _| !other.eq_ignore_ascii_case(name));
+            if !value.is_empty() {
+                headers.insert(name.to_owned(), value.to_owned());
+            }
+        }
+    }
+
+    /// The `HOST:PORT` of its URL.
+    pub fn address(&self) -> &str {
+        address_of(&self.url)
+    }
+}
+
+/// The `HOST:PORT` of a URL.
+pub(crate) fn address_of(url: &str) -> &str {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    let authority = rest.split(['/', '?']).next().unwrap_or(rest);
+    authority.rsplit('@').next().unwrap_or(authority)
+}
+
+/// The result of a request.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[allow(clippy::large_enum_variant, reason = "most requests get a response")]
+pub enum Exchange {
+    /// The node responded. The system file classifies the response.
+    Answered(Reply),
+    /// The request definitely failed: it was never sent, or the protocol guarantees that the node's error means no effect.
+    NotDone(String),
+    /// The outcome is indeterminate.
+    Unknown(String),
+}
+
+/// The HTTP statuses that mean "not now", whatever the body says.
+pub(crate) const TEMPORARY_STATUSES: [i64; 8] = [202, 408, 423, 425, 429, 502, 503, 504];
+
+/// The codes that the built-in clients give to a request without a response.
+const NO_RESPONSE: [&str; 3] = ["timeout", "connection-refused", "connection-reset"];
+
+impl Exchange {
+    /// Whether the server responded. `stated` is [`Connection::last_contact`]. A proxy may reject a request by closing the
+    /// connection, so that decides nothing.
+    pub(crate) fn contact(&self, stated: Contact) -> Contact {
+        match self {
+            _ if stated != Contact::NotStated => stated,
+            Exchange::Answered(reply) if TEMPORARY_STATUSES.contains(&reply.status) => Contact::Busy,
+            Exchange::Answered(_) => Contact::Responded,
+            Exchange::NotDone(code) | Exchange::Unknown(code) if NO_RESPONSE.contains(&&**code) => {
+                Contact::NoResponse
+            }
+            _ => Contact::NotStated,
+        }
+    }
+}
+
+/// A response, as the expressions of a system file see it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Reply {
+    /// The status of HTTP, or a program's exit code; 0 in protocols without one.
+    pub status: i64,
+    /// The text of the response.
+    pub text: String,
+    /// The parsed response: its JSON body, or the protocol's value (rows, a list, a number); null if there is none.
+    pub json: serde_json::Value,
+    /// Its headers, with lower-case names.
+    pub headers: BTreeMap<String, String>,
+    /// The protocol's own code of an error, such as `ERR` or `1213`; null for none.
+    pub code: serde_json::Value,
+    /// The protocol-level error, if any.
+    pub error: Option<String>,
+    /// Whether it is from gRPC, which has the name of its status in `code`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_grpc: bool,
+    /// Whether the response ended only because the connection closed, so that a crash may have cut it short.
+    #[serde(skip)]
+    pub unframed: bool,
+    /// What the SQL statements returned.
+    #[serde(skip)]
+    pub rows: Option<Rows>,
+    /// What a final Redis `WAIT` returned; `json` is the response to the command before it.
+    #[serde(skip)]
+    pub waited: Option<serde_json::Value>,
+    /// From [`Connection::read_all`], where `json` has only a part of the result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete: Option<Box<Complete>>,
+    /// Who responded to a request outside the history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub responder: Option<Box<Responder>>,
+}
+
+/// The rows of an SQL result.
+pub type Table = Vec<Vec<serde_json::Value>>;
+
+/// The first value of the first row; null if there is none.
+pub(crate) fn first_value(rows: &[Vec<serde_json::Value>]) -> serde_json::Value {
+    rows.first()
+        .and_then(|row| row.first())
+        .cloned()
+        .unwrap_or_default()
+}
+
+/// All that a request read.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Complete {
+    /// One for each SQL statement that returns rows.
+    Tables(Vec<Table>),
+    /// A list whose elements keep their meaning in any order.
+    Entries(serde_json::Value),
+}
+
+/// The server that a response came from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Responder {
+    /// The name of its process, or else its address.
+    pub name: String,
+    /// Whether the request was first sent to another address.
+    pub is_redirected: bool,
+}
+
+/// One value for each SQL statement that returns rows.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Rows {
+    /// In the order of the statements.
+    pub values: Vec<serde_json::Value>,
+    /// How many of them precede the end of the last transaction.
+    pub before_commit: usize,
+}
+
+impl Reply {
+    /// An error in a protocol that has error codes.
+    pub(crate) fn of_error(code: String, text: String) -> Self {
+        Reply {
+            text: text.clone(),
+            code: code.into(),
+            error: Some(text),
+            ..Reply::default()
+        }
+    }
+
+    /// A successful response with one value for each SQL statement.
+    pub(crate) fn of_values(values: &[serde_json::Value]) -> Self {
+        let json = match values {
+            [] => serde_json::Value::Null,
+            [one] => one.clone(),
+            _ => values.into(),
+        };
+        Reply {
+            text: json::text_of(&json),
+            json,
+            ..Reply::default()
+        }
+    }
+
+    /// Its JSON, or else its text.
+    pub(crate) fn value(&self) -> serde_json::Value {
+        match self.json.is_null() && self.text.trim() != "null" {
+            true => self.text.as_str().into(),
+            false => self.json.clone(),
+        }
+    }
+
+    /// Its status or error and its text, in one line for display. `longest` limits the number of characters.
+    pub fn summary_line(&self, longest: usize) -> String {
+        let text = abbreviate(&self.text, longest);
+        match (self.status, &self.error) {
+            (0, Some(error)) if text.is_empty() || *error == text => error.clone(),
+            (0, Some(error)) => format!("{error} {text}"),
+            (0, None) => text,
+            (status, _) => format!("{status} {text}").trim_end().to_owned(),
+        }
+    }
+}
+
+/// The start of a string, on one line.
+pub fn abbreviate(text: &str, longest: usize) -> String {
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    match line.char_indices().nth(longest) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line,
+    }
+}
+
+/// A program's output without its ANSI colour codes.
+pub(crate) fn without_colours(text: &str) -> Cow<'_, str> {
+    static COLOUR: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new("\x1b\\[[0-9;]*m").expect("a valid pattern"));
+    COLOUR.replace_all(text, "")
+}
+
+/// How rustls reports a certificate that it does not trust.
+pub(crate) const INVALID_CERTIFICATE: &str = "invalid peer certificate";
+
+fn with_certificate_hint(error: String) -> String {
+    match error.contains(INVALID_CERTIFICATE) {
+        true => error + "; to accept a self-signed one, add under [client]: insecure = true",
+        false => error,
+    }
+}
+
+/// The settings of connections.
+#[derive(Clone, Debug, Default)]
+pub struct Settings {
+    /// The addresses that nodes announce, and where clients really reach them: to follow redirects.
+    pub announced: BTreeMap<String, String>,
+    /// A file with certificates to trust, besides those of the system.
+    pub certificate: Option<String>,
+    /// Whether any certificate is accepted.
+    pub insecure: bool,
+    /// The node and the port's name for each address at which clients reach the cluster.
+    pub ports: BTreeMap<String, (String, String)>,
+    /// The credentials, which must not be sent outside the cluster.
+    pub secrets: Secrets,
+    /// The methods of gRPC.
+    pub services: grpc::Services,
+    /// The framing of text lines.
+    pub framing: Framing,
+    /// The Redis connections that clients share.
+    pub pipelines: redis::Pipelines,
+}
+
+impl Settings {
+    /// The node and the port's name at an address, if it belongs to the cluster.
+    fn port_at(&self, address: &str) -> Option<&(String, String)> {
+        let address = address.replace("localhost:", "127.0.0.1:");
+        self.ports.get(self.announced.get(&address).unwrap_or(&address))
+    }
+}
+
+/// One client's connections to all nodes. Each client has its own thread.
+pub trait Connection: Send {
+    /// Sends a request to a node, without retries, and waits up to `limit` for the response. A timeout is [`Exchange::Unknown`],
+    /// and a late response must not be mistaken for that of the next request.
+    fn exchange(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange;
+
+    /// Like [`Connection::exchange`], for a response that may be a stream without an end: returns what arrives within `listen`.
+    fn listen(&mut self, to: &Destination, request: &str, _listen: Duration, limit: Duration) -> Exchange {
+        self.exchange(to, request, limit)
+    }
+
+    /// Like [`Connection::exchange`], for a check of a node's data: also fills [`Reply::complete`].
+    fn read_all(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
+        self.exchange(to, request, limit)
+    }
+
+    /// Sets how long the following transactions idle between their statements in total, if the protocol has statements.
+    fn set_pause(&mut self, _pause: Duration) {}
+
+    /// Sets the number of the shared connection that the following requests use, if the protocol can pipeline them.
+    fn set_pipeline(&mut self, _connection: Option<usize>) {}
+
+    /// Whether the server responded to the last request, as far as its [`Exchange`] does not show that.
+    fn last_contact(&self) -> Contact {
+        Contact::NotStated
+    }
+
+    /// The `HOST:PORT` that the last request reached, if the protocol has redirects.
+    fn last_server(&self) -> Option<&str> {
+        None
+    }
+}
+
+/// A protocol's constructor.
+pub type Open = fn(&Settings) -> Result<Box<dyn Connection>, String>;
+
+/// The protocols by URL scheme.
+pub const PROTOCOLS: &[(&str, Open)] = &[
+    ("grpc", grpc::open),
+    ("grpcs", grpc::open_tls),
+    ("http", http::open),
+    ("https", http::open),
+    ("mysql", sql::mysql::open),
+    ("postgres", sql::postgres::open),
+    ("redis", redis::open),
+    ("redis+sentinel", redis::open),
+    ("s3+http", http::open),
+    ("s3+https", http::open),
+    ("text", text::open),
+    ("zookeeper", zookeeper::open),
+];
+
+/// The protocol of this name.
+///
+/// # Errors
+/// If it is not built in. The message lists those that are.
+pub fn find_by_name(name: &str) -> Result<Open, String> {
+    let known = PROTOCOLS.iter().find(|(one, _)| *one == name);
+    known.map(|(_, open)| *open).ok_or_else(|| {
+        let names: Vec<&str> = PROTOCOLS.iter().map(|(name, _)| *name).collect();
+        format!(
+            "unknown protocol {name}://; expected one of: {}\n\
+             hint: for another protocol, write a driver and add under [client]: driver = \"python3 driver.py\"",
+            names.join(", ")
+        )
+    })
+}

@@ -1,0 +1,107 @@
+//! MySQL and MariaDB: `mysql://USER@HOST:PORT/DATABASE`.
+
+use std::io;
+
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Error, Opts, OptsBuilder, Row, Value};
+use serde_json::Value as Json;
+
+use super::{Dialect, Extent, Session, SqlClient, SqlError, parse_value};
+use crate::protocol::{Connection, Settings, Table};
+
+/// Creates a client that connects on its first request.
+///
+/// # Errors
+/// Never.
+pub fn open(_: &Settings) -> Result<Box<dyn Connection>, String> {
+    Ok(Box::new(SqlClient::<Conn>::new()))
+}
+
+fn options(url: &str) -> Result<Opts, String> {
+    let opts = Opts::from_url(url).map_err(|error| format!("`url`: {error}"))?;
+    // By default the library reconnects through the path in `@@socket`. On this machine, that may be another server's.
+    Ok(OptsBuilder::from_opts(opts).prefer_socket(false).into())
+}
+
+fn to_sql_error(error: Error) -> SqlError {
+    match error {
+        Error::Server(answer) => SqlError {
+            code: Some(answer.code.to_string()),
+            text: answer.message,
+        },
+        error => SqlError {
+            code: None,
+            text: error.to_string(),
+        },
+    }
+}
+
+fn values_of(mut row: Row, extent: Extent) -> Vec<Json> {
+    let columns = 0..row.len().min(extent.limit());
+    let values = columns.map(|column| match row.take::<Value, _>(column) {
+        Some(Value::Bytes(text)) => parse_value(&String::from_utf8_lossy(&text)),
+        Some(Value::Int(number)) => Json::from(number),
+        _ => Json::Null,
+    });
+    values.collect()
+}
+
+impl Session for Conn {
+    const DIALECT: Dialect = Dialect::MySql;
+
+    async fn connect(url: &str) -> Result<Self, String> {
+        Conn::new(options(url)?).await.map_err(|error| match error {
+            Error::Io(mysql_async::IoError::Io(cause))
+                if cause.kind() == io::ErrorKind::ConnectionRefused =>
+            {
+                "connection-refused".to_owned()
+            }
+            error => error.to_string(),
+        })
+    }
+
+    fn cancel(&self) -> impl Future<Output = ()> + Send + 'static {
+        let (opts, id) = (self.opts().clone(), self.id());
+        async move {
+            if let Ok(mut other) = Conn::new(opts).await {
+                // `KILL` fails if the session has already ended.
+                let _ = other.query_drop(format!("KILL {id}")).await;
+                let _ = other.disconnect().await;
+            }
+        }
+    }
+
+    async fn run(&mut self, statement: &str, extent: Extent) -> Result<Option<Table>, SqlError> {
+        let mut result = self.query_iter(statement).await.map_err(to_sql_error)?;
+        let returns = !result.columns_ref().is_empty();
+        let mut rows = Table::new();
+        // A procedure may return several result sets.
+        while !result.is_empty() && rows.len() < extent.limit() {
+            match result.next().await.map_err(to_sql_error)? {
+                Some(row) => rows.push(values_of(row, extent)),
+                None if extent == Extent::FirstValue => break,
+                None => {}
+            }
+        }
+        result.drop_result().await.map_err(to_sql_error)?;
+        Ok(returns.then_some(rows))
+    }
+
+    /// A deadlock, a lock wait timeout, a record that changed since it was read, a duplicate key, or a read-only server or
+    /// transaction.
+    fn is_undone(code: &str) -> bool {
+        matches!(code, "1213" | "1205" | "1020" | "1062" | "1290" | "1792" | "1836")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn connection_does_not_switch_to_a_unix_socket() {
+        assert!(
+            !super::options("mysql://root@127.0.0.1:1/db")
+                .expect("valid")
+                .prefer_socket()
+        );
+    }
+}

@@ -1,0 +1,119 @@
+//! The part of `perjury try` that reads a key that was never written.
+
+use serde_json::Value as Json;
+
+use super::{Answer, LAG_LIMIT, Result, Trial, UNAVAILABLE};
+use crate::driver::meaning::means_missing;
+use crate::protocol::{Exchange, Reply};
+
+/// How systems say that a key is missing.
+const PHRASES: [&str; 10] = [
+    "key not found",
+    "no such key",
+    "unknown key",
+    "nokey",
+    "no key",
+    "not exist",
+    "not found",
+    "not_found",
+    "notfound",
+    "no value",
+];
+
+impl Trial<'_, '_> {
+    pub(super) fn try_missing_key(&mut self) -> Result<()> {
+        let hides = |status: &i64| {
+            let reply = Reply {
+                status: *status,
+                error: Some(format!("status {status}")),
+                ..Reply::default()
+            };
+            means_missing(self.system_file, &reply)
+        };
+        if let Some(status) = UNAVAILABLE
+            .into_iter()
+            .find(hides)
+            .filter(|_| self.key_suffix.is_empty())
+        {
+            self.report.mistake(&format!(
+                "`ok` accepts any {status}, so a read at an unavailable node would count as a missing key\n\
+                 hint: remove {status} from `ok`"
+            ))?;
+        }
+        let answer = self.invoke_anywhere("read", "try-nothing", &Json::Null, LAG_LIMIT)?;
+        self.show_exchange("a read of a key that was never written", &answer)?;
+        match answer {
+            Answer::Ok(Json::Null) => Ok(()),
+            // Only a register has to begin as null. A counter may begin as 0, and a list as [].
+            Answer::Ok(_) if !self.has_operation("write") => Ok(()),
+            Answer::Ok(value) => self.report_response(
+                &format!("`read` of a key that was never written returned {value}"),
+                "add an expression that extracts the value from the response, such as read = [\"GET /kv/{{ key }}\", \
+                 \"json.value\"]",
+            ),
+            Answer::Failed(_) | Answer::Unknown(_) => {
+                let hint = match self.last.raw.last().map(|raw| &raw.got) {
+                    _ if self.system_file.client_scheme().as_deref() == Some("text") => "if only a missing key gets this response, add it to `response` as an alternative".to_owned(),
+Some(Exchange::Answered(reply)) => suggest_rule(reply),
+                    _ => "a driver returns null for a missing key".to_owned(),
+                };
+                self.report_response("`read` of a key that was never written did not succeed, so a test cannot start", &hint)
+            }
+        }
+    }
+}
+
+/// A status alone is never suggested: if the system also returns it during a fault, a correct store seems to lose keys.
+fn suggest_rule(reply: &Reply) -> String {
+    let (status, text) = (reply.status, reply.text.to_ascii_lowercase());
+    let phrase = PHRASES
+        .iter()
+        .find_map(|phrase| text.find(phrase).map(|at| &reply.text[at..at + phrase.len()]));
+    match phrase {
+        _ if UNAVAILABLE.contains(&status) || text.contains("leader") && phrase.is_none() => {
+            "the node seems unavailable. If the cluster needs longer to form, add a `ready` check under [node]".to_owned()
+        }
+        Some(phrase) if status >= 400 && !text.contains("leader") => format!(
+            "if only a missing key gets this response, add under [client]: ok = \"status < 300 or status == {status} and '{phrase}' in text\""
+        ),
+        _ => "if only a missing key gets this response, accept it in `ok` under [client], with a condition that no other error meets".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::schema::SystemFile;
+
+    fn reply(status: i64, text: &str) -> Reply {
+        Reply {
+            status,
+            text: text.to_owned(),
+            error: Some(format!("status {status}")),
+            ..Reply::default()
+        }
+    }
+
+    #[test]
+    fn a_suggested_rule_accepts_a_missing_key_and_no_outage() {
+        for (status, text) in [
+            (503, "no leader yet"),
+            (503, "not found"),
+            (500, "leader not found"),
+            (400, ""),
+        ] {
+            assert!(
+                !suggest_rule(&reply(status, text)).contains("ok ="),
+                "{status} {text}"
+            );
+        }
+        let hint = suggest_rule(&reply(500, "Key Not Found: try-nothing"));
+        let text = format!(
+            "[node]\nstart = 'x'\n[client]\n{}",
+            hint.split_once("[client]: ").unwrap().1
+        );
+        let file = SystemFile::parse_cluster("x.toml", ".".as_ref(), &text, &Default::default()).unwrap();
+        assert!(means_missing(&file, &reply(500, "Key Not Found: k0")));
+        assert!(!means_missing(&file, &reply(500, "leader Not Found")));
+    }
+}
