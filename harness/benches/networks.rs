@@ -16,10 +16,10 @@ use hdrhistogram::Histogram;
 use nix::sys::resource::{UsageWho, getrusage};
 use perjury_external::environment::{ExternalCluster, ExternalConfig};
 use perjury_external::installed;
-use perjury_external::schema::SystemFile;
 use perjury_external::systems;
 use perjury_inject::host::processes;
 use perjury_inject::net::{self, NetworkKind};
+use perjury_system_file::SystemFile;
 // Linking it lets this program start its own helper processes.
 use perjury as _;
 use perjury_checker::EventKind;

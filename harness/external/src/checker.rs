@@ -24,8 +24,8 @@ use perjury_workloads::{Anomaly, AnomalyKind, Gap, GapKind, signature_of};
 
 use super::protocol::secrets::Secrets;
 use super::protocol::without_colours;
-use super::schema::{SystemFile, WorkloadTable, split_command};
 use crate::installed;
+use perjury_system_file::{SystemFile, WorkloadTable, split_command};
 
 /// The property of its finding.
 const PROPERTY: &str = "own checker";

@@ -8,7 +8,7 @@ use perjury_engine::{Error, Result, TestSpec};
 use perjury_results::{SystemFileRecord, TestRecord};
 
 use crate::protocol::secrets::{REDACTED, Secrets};
-use crate::schema::SystemFile;
+use perjury_system_file::SystemFile;
 
 fn parse(stored: &SystemFileRecord, text: &str, settings: &BTreeMap<String, String>) -> Option<SystemFile> {
     SystemFile::parse_cluster(&stored.file, Path::new(&stored.folder), text, settings).ok()

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::layout::{Layout, Process};
-use super::schema::{LocatedTemplate, SystemFile, unprotect};
+use perjury_system_file::{LocatedTemplate, SystemFile, unprotect};
 
 /// The endings of files that other processes only read, so that it does not matter through which mount.
 const READ_ONLY_ENDINGS: [&str; 9] = [

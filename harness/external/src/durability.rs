@@ -7,7 +7,7 @@ use perjury_nemesis::{Fault, FaultSort, Nemesis, Situation};
 use perjury_results::{TestRecord, implied_promise};
 use perjury_workloads::Options;
 
-use super::schema::SystemFile;
+use perjury_system_file::SystemFile;
 
 const UNKNOWN_INSTANT: &str =
     "with durability = \"prefix\", only --crash-states can place a power failure at a file operation";

@@ -10,12 +10,12 @@ use perjury_nemesis::{ExternalFault, Fault, FaultSort, Nemesis, Packets, Plan, k
 use perjury_results::TestRecord;
 
 use crate::layout::Addressing;
-use crate::schema::{Problem, SystemFile};
 use crate::targets;
 use perjury_inject::host::allowed;
 use perjury_inject::host::failpoints::Instrumentation;
 use perjury_inject::net::{self, LinkFault, Net, NetworkKind};
 use perjury_inject::remote::{HostTarget, Hosts, Launcher};
+use perjury_system_file::{Problem, SystemFile};
 
 /// Whether a plan has network faults.
 pub fn breaks_links(plan: &Plan) -> bool {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::layout::{Layout, launch};
-use super::schema::{LocatedTemplate, Problem, SystemFile, is_request, protect, split_command};
+use perjury_system_file::{LocatedTemplate, Problem, SystemFile, is_request, protect, split_command};
 
 /// Stands for the data directory, which does not exist yet.
 const DATA: &str = "/perjury-data";

@@ -5,9 +5,9 @@ use perjury_nemesis::{FaultSort, NamedNemesis, Nemesis};
 use perjury_results::TestRecord;
 
 use super::environment::{ExternalCluster, ExternalConfig, missing_operations};
-use super::schema::SystemFile;
 use super::try_system::{Report, Trial};
 use super::{durability, feasible, workloads};
+use perjury_system_file::SystemFile;
 
 /// The operations in a driver's hello. The driver is started for that, without the cluster.
 fn driver_operations(

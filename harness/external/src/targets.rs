@@ -10,8 +10,8 @@ use perjury_nemesis::{
 };
 use rand::seq::SliceRandom;
 
-use super::schema::{FaultTable, MembershipTable, ProcessGroup, SystemFile};
 use crate::installed;
+use perjury_system_file::{FaultTable, MembershipTable, ProcessGroup, SystemFile};
 
 /// What planning has to know about the file.
 ///

@@ -4,7 +4,7 @@ use perjury_engine::{Error, Expectation, Result, validate_isolation};
 use perjury_results::implied_promise;
 use perjury_workloads::{Guarantees, Needs, Property, UnknownWorkload, guarantees_of};
 
-use super::schema::{OPERATIONS, SystemFile, required_keys};
+use perjury_system_file::{OPERATIONS, SystemFile, required_keys};
 
 /// The candidates for the default workload, strictest first.
 pub const USUAL: [&str; 13] = [

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use perjury_engine::{Error, Result, StoredRun, TestSpec};
 use perjury_external::layout::allows_parallel_clusters;
-use perjury_external::schema::SystemFile;
 use perjury_results::crash_states::{SHAPES_FILE, Shapes};
 use perjury_results::{Evidence, RunFolder, RunStore, Scratch, TestRecord, VerdictRecord, failpoints};
+use perjury_system_file::SystemFile;
 use serde::{Deserialize, Serialize};
 
 /// Runs tests, several at a time.

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use perjury_checker::Verdict;
 use perjury_checker::words::sanitize_lines;
 use perjury_engine::{Events, Rerun, RunOptions, Target, TestSpec, cargo_test};
-use perjury_external::schema::SystemFile;
 use perjury_external::systems;
 use perjury_nemesis::catalogue::SWARM;
 use perjury_results::hunt::{HuntRecord, KINDS_VERSION};
 use perjury_runner::exit;
 use perjury_search::hunt::{Choices, Event, Hunt, MAX_SEARCH, Page, RUN_VARIABLE, Start};
 use perjury_search::{FinishedRun, Launcher, default_jobs, regression, shrink};
+use perjury_system_file::SystemFile;
 use perjury_verdict::NamedFailure;
 
 use super::error::{Error, Result};

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use perjury_external::environment::{ExternalCluster, ExternalConfig};
 use perjury_external::feasible;
-use perjury_external::schema::SystemFile;
 use perjury_runner::{Action, Input, exit};
+use perjury_system_file::SystemFile;
 
 use super::args::NetworkArg;
 use super::interrupt::InterruptGuard;

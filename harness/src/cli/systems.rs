@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use perjury_engine::Guarantee;
 use perjury_external::installed;
-use perjury_external::schema::SystemFile;
 use perjury_external::systems;
 use perjury_external::workloads::serves_workload;
+use perjury_system_file::SystemFile;
 use perjury_systems::registry::{SYSTEMS, System};
 
 use super::CommandError;

@@ -27,10 +27,10 @@ use std::time::{Duration, Instant};
 
 use libtest_mimic::{Arguments, Failed, Trial};
 use perjury_external::environment::{ExternalCluster, ExternalConfig};
-use perjury_external::schema::SystemFile;
 use perjury_inject::net::LoopbackNet;
 use perjury_nemesis::{ClockFault, Crash, Node, ResolvedFault};
 use perjury_runner::{Action, Input};
+use perjury_system_file::SystemFile;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

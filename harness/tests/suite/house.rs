@@ -11,7 +11,7 @@ fn root() -> PathBuf {
 }
 
 /// Each crate's folder, and the other crates that it may depend on.
-const ALLOWED_DEPENDENCIES: [(&str, &str); 20] = [
+const ALLOWED_DEPENDENCIES: [(&str, &str); 21] = [
     ("checker", ""),
     ("nemesis", ""),
     ("nemesis/disk", ""),
@@ -25,9 +25,10 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 20] = [
         "harness/engine",
         "checker disk nemesis results runner verdict workloads",
     ),
+    ("harness/system-file", "checker nemesis runner verdict workloads"),
     (
         "harness/external",
-        "checker disk engine inject nemesis relay results runner verdict workloads",
+        "checker disk engine inject nemesis relay results runner system-file verdict workloads",
     ),
     (
         "harness/maelstrom",
@@ -35,7 +36,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 20] = [
     ),
     (
         "harness/search",
-        "checker engine external nemesis results runner verdict",
+        "checker engine external nemesis results runner system-file verdict",
     ),
     ("systems", ""),
     ("systems/generals", "nemesis systems"),
@@ -54,7 +55,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 20] = [
     ),
     (
         "harness",
-        "checker engine external generals inject maelstrom mining nemesis node results runner search simulator systems verdict workloads",
+        "checker engine external generals inject maelstrom mining nemesis node results runner search simulator system-file systems verdict workloads",
     ),
 ];
 

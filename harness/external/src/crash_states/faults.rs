@@ -10,7 +10,7 @@ use perjury_workloads::{Gap, GapKind};
 use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::{allows_fault, maintenance_faults};
-use crate::schema::{SystemFile, is_request};
+use perjury_system_file::{SystemFile, is_request};
 
 /// A restart runs at most this many maintenance faults, so that its cost does not grow with the file.
 const MAX_MAINTENANCE: usize = 3;

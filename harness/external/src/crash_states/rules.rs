@@ -9,8 +9,8 @@ use perjury_nemesis::{ExternalSort, FaultSort, kinds};
 use perjury_workloads::lock::ACQUIRE;
 
 use crate::installed;
-use crate::schema::{FaultTable, SystemFile, required_keys};
 use crate::{data_paths, durability};
+use perjury_system_file::{FaultTable, SystemFile, required_keys};
 
 /// The live faults that any crash at an arbitrary instant includes.
 const KILLS: &[&str] = &["kill", "file-kill"];

@@ -14,8 +14,8 @@ use super::routes::{Route, Routes};
 use crate::layout::Layout;
 use crate::protocol::secrets::Secrets;
 use crate::protocol::{self, Connection, Destination, Exchange, Responder, Settings};
-use crate::schema::SystemFile;
-use crate::syntax::{ACCEPTS, ASK, READ_ALL, absolute_url};
+use perjury_system_file::SystemFile;
+use perjury_system_file::syntax::{ACCEPTS, ASK, READ_ALL, absolute_url};
 
 /// State that all clients share.
 struct DriverState {

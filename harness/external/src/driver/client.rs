@@ -15,11 +15,11 @@ use super::meaning::{
 };
 use super::message::{NO_LEADER, PRECONDITION, RawExchange, Request, Response};
 use super::preview::sends_bare_value;
-use crate::padding;
 use crate::protocol::text::recognize;
 use crate::protocol::{Connection, Destination, Exchange, Reply, json, zookeeper};
-use crate::schema::{ABORT, PAUSE_MS, RequestTemplate, SystemFile};
-use crate::syntax::is_http;
+use perjury_system_file::padding;
+use perjury_system_file::syntax::is_http;
+use perjury_system_file::{ABORT, PAUSE_MS, RequestTemplate, SystemFile};
 
 /// The error of a transaction that `--aborts` rolled back.
 const ROLLED_BACK: &str = "rolled back on purpose";

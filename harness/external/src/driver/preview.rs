@@ -4,8 +4,8 @@ use minijinja::value::Serde;
 use minijinja::{Value, context};
 use serde_json::{Value as Json, json};
 
-use crate::padding::SIZE_VARIABLE;
-use crate::schema::{ABORT, PAUSE_MS, RequestTemplate, SystemFile};
+use perjury_system_file::padding::SIZE_VARIABLE;
+use perjury_system_file::{ABORT, PAUSE_MS, RequestTemplate, SystemFile};
 
 /// The equivalent requests of an operation.
 pub(crate) fn requests<'a>(

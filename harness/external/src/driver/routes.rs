@@ -8,7 +8,7 @@ use perjury_nemesis::Node;
 use super::message::NO_LEADER;
 use crate::layout::Layout;
 use crate::protocol::Destination;
-use crate::schema::SystemFile;
+use perjury_system_file::SystemFile;
 
 /// The destination of a request, and the context of its template.
 #[derive(Clone)]

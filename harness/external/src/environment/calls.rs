@@ -17,10 +17,10 @@ use super::ExternalCluster;
 use super::stray_values::StrayValues;
 use crate::driver::meaning::{Offsets, Outcome, history_result, is_false, without_objects};
 use crate::driver::message::{PRECONDITION, Request, Response, is_unsent};
-use crate::padding;
 use crate::protocol::abbreviate;
-use crate::schema::{key_of, required_keys};
 use crate::unreadable::Unreadable;
+use perjury_system_file::padding;
+use perjury_system_file::{key_of, required_keys};
 
 const MAX_PLACEHOLDER_CHARS: usize = 60;
 

@@ -8,7 +8,7 @@ use perjury_verdict::DiskConflictKind;
 use super::directories::scripts_in;
 use super::programs::Programs;
 use crate::data_paths::paths_in;
-use crate::schema::SystemFile;
+use perjury_system_file::SystemFile;
 
 /// Programs that cannot gain privileges in the user namespace of a disk.
 const SETUID_PROGRAMS: [&str; 4] = ["doas", "pkexec", "su", "sudo"];

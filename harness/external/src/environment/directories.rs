@@ -5,8 +5,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use crate::schema::SystemFile;
 use perjury_inject::host::guard::Guard;
+use perjury_system_file::SystemFile;
 
 /// Words of a command or script that runs a program as another user.
 const USER_SWITCHES: &[&str] = &[

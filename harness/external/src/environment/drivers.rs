@@ -8,7 +8,7 @@ use perjury_inject::net::Net;
 use super::logs::Log;
 use crate::driver::message::{Hello, LEADER};
 use crate::driver::{Driver, DriverOutput};
-use crate::schema::SystemFile;
+use perjury_system_file::SystemFile;
 
 /// Starts a driver. If it does not come up, the error has the end of its log.
 pub(super) fn start_driver(

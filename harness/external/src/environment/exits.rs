@@ -11,7 +11,7 @@ use perjury_verdict::output::Ending;
 use perjury_verdict::{Circumstance, Incident};
 
 use super::{ExternalCluster, LoopEvent};
-use crate::schema::DEFAULT_START_TIMEOUT;
+use perjury_system_file::DEFAULT_START_TIMEOUT;
 
 /// A program stays down once it has crashed this often in a row, each time within [`MIN_UPTIME`].
 const MAX_FAILED_STARTS: u32 = 5;

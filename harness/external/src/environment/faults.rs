@@ -10,9 +10,9 @@ use super::ExternalCluster;
 use super::polling::growing_pause;
 use super::queries::QueryPurpose;
 use crate::layout::Process;
-use crate::schema::DEFAULT_START_TIMEOUT;
 use perjury_inject::host::supervisor::{LostWrites, Report, SupervisorCommand, Tail};
 use perjury_inject::net::LinkFault;
+use perjury_system_file::DEFAULT_START_TIMEOUT;
 
 /// The longest pause between checks for an open port of a restarted program.
 const RESTART_POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -13,7 +13,7 @@ use crate::driver::meaning::answer_context;
 use crate::driver::message::Response;
 use crate::layout::Layout;
 use crate::protocol::{Exchange, Reply};
-use crate::schema::{SystemFile, is_true, text_of};
+use perjury_system_file::{SystemFile, is_true, text_of};
 
 /// How often each node is queried.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -187,7 +187,7 @@ impl Drop for Log {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::SystemFile;
+    use perjury_system_file::SystemFile;
 
     fn pieces(output: &str) -> Vec<String> {
         let text = "[node]\nstart = 'kv {{ http.listen }}'\n[client]\nread = 'GET /{{ key }}'";

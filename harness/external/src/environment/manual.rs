@@ -13,8 +13,8 @@ use serde_json::Value as Json;
 use super::ExternalCluster;
 use super::queries::{QueryPurpose, is_affirmative, text_of_answer};
 use crate::driver::message::{Delivery, Request, Response};
-use crate::schema::DEFAULT_START_TIMEOUT;
 use perjury_engine::StartError;
+use perjury_system_file::DEFAULT_START_TIMEOUT;
 
 /// The first client number for these operations, above those of a test's clients.
 const FIRST_MANUAL_CLIENT: usize = 1 << 21;

@@ -52,7 +52,6 @@ use super::driver::{Driver, DriverOutput, EmbeddedDriver, SendRequest};
 use super::layout::Layout;
 use super::load::{Deliveries, Resends};
 use super::protocol::secrets::Secrets;
-use super::schema::{SystemFile, required_keys, split_command};
 use crate::installed;
 use directories::Modes;
 use drivers::start_driver;
@@ -68,6 +67,7 @@ use perjury_inject::host::supervisor::Report;
 use perjury_inject::net::relay::Relay;
 use perjury_inject::net::{Address, Net};
 use perjury_inject::subprocess;
+use perjury_system_file::{SystemFile, required_keys, split_command};
 use programs::Programs;
 use queries::{Querier, Queries};
 use readiness::Readiness;
@@ -133,7 +133,7 @@ impl ExternalConfig {
             store_relays: false,
             resends: Resends::new(0, false, false),
             restart_crashed: false,
-            recovery_limit: super::schema::DEFAULT_START_TIMEOUT,
+            recovery_limit: perjury_system_file::DEFAULT_START_TIMEOUT,
             tried_failpoints: HitsByKind::new(),
             program: None,
             progress: Events::default(),

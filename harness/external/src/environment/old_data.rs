@@ -18,7 +18,7 @@ use super::outside_files::FRESH_DIRECTORY_HINT;
 use super::queries::QueryPurpose;
 use crate::driver::message::{Request, Response};
 use crate::protocol::abbreviate;
-use crate::schema::{key_of, required_keys};
+use perjury_system_file::{key_of, required_keys};
 
 /// Every run of a named workload begins with these.
 const FIRST_KEYS: [&str; 3] = ["k0", "k1", "k2"];

@@ -19,12 +19,12 @@ use super::shared_disk::{FIRST_PROGRAM, SharedDisk};
 use crate::data_paths::ConfigFiles;
 use crate::layout::{Layout, Process};
 use crate::protocol::secrets::Secrets;
-use crate::schema::{SystemFile, protect, split_command};
 use perjury_inject::host::failpoints::{Instrumentation, Trigger};
 use perjury_inject::host::launch::Launch;
 use perjury_inject::host::supervisor::{self, LostWrites, Report, SupervisorCommand, SupervisorHandle, Tail};
 use perjury_inject::host::{Supervised, disk_users, processes};
 use perjury_inject::net::Net;
+use perjury_system_file::{SystemFile, protect, split_command};
 
 /// A program of a node.
 #[derive(Debug)]

@@ -18,8 +18,10 @@ use crate::driver::message::{LEADER, RawExchange, Request, Response};
 use crate::layout::Layout;
 use crate::protocol::secrets::Secrets;
 use crate::protocol::{Exchange, Reply};
-use crate::schema::{CLIENT_PREFIX, RequestTemplate, SystemFile, is_true, split_command, text_of, unprotect};
-use crate::syntax::{ACCEPTS, ASK, READ_ALL, is_http};
+use perjury_system_file::syntax::{ACCEPTS, ASK, READ_ALL, is_http};
+use perjury_system_file::{
+    CLIENT_PREFIX, RequestTemplate, SystemFile, is_true, split_command, text_of, unprotect,
+};
 
 /// Query ids are above those of client attempts. Drivers see them too, and may parse them as floats.
 pub(super) const FIRST_QUERY_ID: u64 = 1 << 52;

@@ -15,7 +15,7 @@ use perjury_runner::HarnessErrorKind;
 use super::LoopEvent;
 use super::failpoints::Failpoints;
 use crate::layout::Layout;
-use crate::schema::{StoreProtocol, SystemFile};
+use perjury_system_file::{StoreProtocol, SystemFile};
 
 /// Starts the clients' relay, and points the clients' addresses in `layout` at it.
 pub(super) fn start_relay(

@@ -9,9 +9,9 @@ use super::queries::{QueryPurpose, run_exchange};
 use crate::driver::meaning::answer_context;
 use crate::driver::message::{NO_LEADER, Request, Response, SETUP};
 use crate::protocol::Exchange;
-use crate::schema::{LocatedTemplate, text_of};
-use crate::syntax::is_http;
 use perjury_engine::StartError;
+use perjury_system_file::syntax::is_http;
+use perjury_system_file::{LocatedTemplate, text_of};
 
 /// How long only the first node is tried. It may just be slow to start, and files rely on it going first.
 const HEAD_START: Duration = Duration::from_secs(3);

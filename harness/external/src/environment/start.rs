@@ -10,9 +10,9 @@ use super::queries::{QueryPurpose, is_affirmative};
 use super::setup::SetupTime;
 use super::{ExternalCluster, LoopEvent};
 use crate::driver::message::Response;
-use crate::schema::{DEFAULT_START_TIMEOUT, LocatedTemplate, unprotect};
 use perjury_engine::StartError;
 use perjury_runner::Input;
+use perjury_system_file::{DEFAULT_START_TIMEOUT, LocatedTemplate, unprotect};
 
 /// The pause before a retry.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

@@ -9,7 +9,7 @@ use perjury_nemesis::Node;
 
 use super::Layout;
 use crate::protocol::address_of;
-use crate::schema::SystemFile;
+use perjury_system_file::SystemFile;
 
 /// The first of the sample ports, chosen so that no template is likely to contain one.
 const FIRST_SAMPLE_PORT: u16 = 61_703;

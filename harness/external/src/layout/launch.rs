@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use minijinja::Value;
 use perjury_inject::host::launch::Launch;
 
-use crate::schema::{SystemFile, unprotect};
+use perjury_system_file::{SystemFile, unprotect};
 
 /// Renders `cwd` and `env` for a process with the directory `data`.
 pub(crate) fn launch(

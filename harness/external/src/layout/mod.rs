@@ -16,11 +16,11 @@ use minijinja::value::{Enumerator, Object, ObjectRepr};
 use perjury_nemesis::Node;
 use serde::{Deserialize, Serialize};
 
-use super::schema::{SystemFile, protect};
 pub(super) use addressing::Addressing;
 pub use addressing::allows_parallel_clusters;
 pub(crate) use launch::launch;
 use perjury_inject::net::{Address, Net};
+use perjury_system_file::{SystemFile, protect};
 
 /// A process of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

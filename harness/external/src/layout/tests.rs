@@ -4,8 +4,8 @@ use perjury_nemesis::FaultSort;
 use perjury_runner::Failover;
 
 use super::*;
-use crate::schema::Template;
 use perjury_inject::net::LoopbackNet;
+use perjury_system_file::Template;
 
 #[test]
 fn a_port_is_known_to_all_processes_of_its_node() {

@@ -4,7 +4,7 @@ use perjury_checker::quorum::Promise;
 use perjury_engine::{Error, Expectation, Result, TestSpec};
 use perjury_results::implied_promise;
 
-use crate::schema::SystemFile;
+use perjury_system_file::SystemFile;
 
 /// Why a test cannot have fresh keys.
 pub fn obstacle(spec: &TestSpec, system_file: &SystemFile, workload: &str) -> Option<&'static str> {

@@ -13,7 +13,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::driver::meaning::is_read;
 use super::driver::message::{Delivery, Request};
-use super::schema::SystemFile;
+use perjury_system_file::SystemFile;
 pub use resends::Resends;
 pub(super) use support::missing_padding;
 pub use support::{obstacle, validate};

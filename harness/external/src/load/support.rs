@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 use crate::driver::message::PIPELINE;
 use crate::driver::preview::{render, requests};
 use crate::protocol::redis;
-use crate::schema::{ABORT, PAUSE_MS, RequestTemplate, SystemFile, required_keys};
+use perjury_system_file::{ABORT, PAUSE_MS, RequestTemplate, SystemFile, required_keys};
 
 /// Checks the load options of a test.
 ///

@@ -23,7 +23,7 @@ use perjury_verdict::requests::Contact;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
-use crate::schema::Framing;
+use perjury_system_file::Framing;
 use secrets::Secrets;
 pub use validate::validate;
 

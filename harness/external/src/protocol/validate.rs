@@ -3,7 +3,7 @@
 //! This is not part of parsing, because a stored run has to open without its `.proto` files.
 
 use super::{grpc, text};
-use crate::schema::{CLIENT_PREFIX, LocatedTemplate, Problems, RequestTemplate, SystemFile};
+use perjury_system_file::{CLIENT_PREFIX, LocatedTemplate, Problems, RequestTemplate, SystemFile};
 
 /// Checks the keys and requests of gRPC and text lines.
 ///

@@ -30,11 +30,11 @@ use perjury_workloads::{Workload, guarantees_of};
 use super::crash_states::{self, Site};
 use super::driver::EmbeddedDriver;
 use super::environment::{ExternalCluster, ExternalConfig};
-use super::schema::{DEFAULT_SCRIPT_TIMEOUT, DEFAULT_START_TIMEOUT, SystemFile};
 use super::{
     checker, credentials, durability, failed_writes, feasible, load, repertoire, systems, targets, workloads,
 };
 use crate::installed;
+use perjury_system_file::{DEFAULT_SCRIPT_TIMEOUT, DEFAULT_START_TIMEOUT, SystemFile};
 
 /// Builds a workload that is not in the catalogue.
 pub type CustomWorkload = Box<dyn Fn() -> Box<dyn Workload>>;

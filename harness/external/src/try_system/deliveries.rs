@@ -6,8 +6,8 @@ use serde_json::json;
 use super::{Answer, LAG_LIMIT, Result, Trial};
 use crate::driver::message::Delivery;
 use crate::load::missing_padding;
-use crate::schema::ABORT;
 use crate::workloads::serves_workload;
+use perjury_system_file::ABORT;
 
 const VALUE_SIZE: u32 = 64;
 

@@ -83,7 +83,7 @@ fn suggest_rule(reply: &Reply) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::SystemFile;
+    use perjury_system_file::SystemFile;
 
     fn reply(status: i64, text: &str) -> Reply {
         Reply {

@@ -28,10 +28,10 @@ use super::driver::meaning::history_result;
 use super::driver::message::{Delivery, PRECONDITION, RawExchange};
 use super::environment::{ExternalCluster, FRESH_DIRECTORY_HINT};
 use super::protocol::{Exchange, abbreviate};
-use super::schema::{DEFAULT_START_TIMEOUT, OPERATIONS, SystemFile};
 use markers::Marker;
 pub use network::try_partition_network;
 use perjury_engine::StartError;
+use perjury_system_file::{DEFAULT_START_TIMEOUT, OPERATIONS, SystemFile};
 pub use report::Report;
 
 /// The timeout of a request to a healthy cluster.

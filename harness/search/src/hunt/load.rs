@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use perjury_engine::TestSpec;
 use perjury_external::load::{self, LoadOption};
-use perjury_external::schema::SystemFile;
+use perjury_system_file::SystemFile;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;

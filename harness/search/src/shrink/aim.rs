@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use perjury_external::schema::SystemFile;
 use perjury_nemesis::{ExternalFault, Fault, Grudge, Node, ResolvedFault, Shape, Situation, Target};
 use perjury_results::Evidence;
+use perjury_system_file::SystemFile;
 
 /// What a run has shown about the nodes that faults can be moved to.
 #[derive(Clone, Copy, Debug)]

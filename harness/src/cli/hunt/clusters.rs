@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use perjury_checker::words::sanitize_lines;
 use perjury_engine::{Bundled, TestSpec};
-use perjury_external::schema::SystemFile;
 use perjury_external::{credentials, data_paths, systems};
 use perjury_results::hunt::{HuntCoverage, HuntRecord, KINDS_VERSION};
 use perjury_results::{LATEST, MachineLimits, plural};
@@ -14,6 +13,7 @@ use perjury_runner::exit;
 use perjury_search::Launcher;
 use perjury_search::hunt::{Baseline, Choices, Event, Hunt, MAX_SEARCH, Page, Start, Tally, earlier_hunts};
 use perjury_simulator::Shard;
+use perjury_system_file::SystemFile;
 
 use super::{exit_code, progress};
 use crate::cli::args::{HuntArgs, TestArgs};

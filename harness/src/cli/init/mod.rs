@@ -60,7 +60,7 @@ fn name(text: &str) -> Result<String, &'static str> {
 pub fn init_command(args: &InitArgs) -> Outcome {
     let mut out = super::stdout::lock();
     if args.schema {
-        writeln!(out, "{:#}", perjury_external::schema::schema())?;
+        writeln!(out, "{:#}", perjury_system_file::schema())?;
         return Ok(exit::VALID);
     }
     let template = match args.protocol {

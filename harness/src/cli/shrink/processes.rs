@@ -7,12 +7,12 @@ use std::time::Duration;
 use perjury_checker::words::sanitize_lines;
 use perjury_engine::repeat::{program_invocation, shell_quote};
 use perjury_engine::{Event, Events, Rerun};
-use perjury_external::schema::SystemFile;
 use perjury_external::{credentials, systems};
 use perjury_results::{Evidence, RunFolder, bug_report, plural};
 use perjury_runner::exit;
 use perjury_search::shrink::{self, Case, Options, Shrunk};
 use perjury_search::{Launcher, default_jobs, regression};
+use perjury_system_file::SystemFile;
 
 use super::ShrinkArgs;
 use crate::cli::child::Children;

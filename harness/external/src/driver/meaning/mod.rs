@@ -19,7 +19,7 @@ use serde_json::Value as Json;
 use super::message::{PRECONDITION, Response, SETUP};
 use crate::protocol::grpc::outcome_fields;
 use crate::protocol::{Exchange, Reply, json};
-use crate::schema::{Expression, RequestTemplate, SystemFile, is_true};
+use perjury_system_file::{Expression, RequestTemplate, SystemFile, is_true};
 
 pub use offsets::Offsets;
 pub use results::{history_result, is_false, is_read, without_objects};

@@ -7,7 +7,7 @@ use serde_json::{Number, Value as Json, json};
 
 use super::MAX_QUOTED_CHARS;
 use crate::protocol::{abbreviate, json as exact};
-use crate::schema::is_true;
+use perjury_system_file::is_true;
 
 /// How languages and command-line clients print the absence of a value.
 const WORDS_FOR_NOTHING: [&str; 7] = ["", "null", "nil", "(nil)", "<nil>", "none", "undefined"];

@@ -6,7 +6,7 @@ use super::super::client::TemplateClient;
 use super::super::message::Request;
 use super::*;
 use crate::protocol::{Connection, Destination};
-use crate::schema::OPERATIONS;
+use perjury_system_file::OPERATIONS;
 
 fn http(status: i64, text: &str) -> Reply {
     Reply {

@@ -12,7 +12,7 @@ use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, CrashName, Ending, E
 
 use crate::environment::programs::Program;
 use crate::protocol::without_colours;
-use crate::schema::ProcessGroup;
+use perjury_system_file::ProcessGroup;
 
 /// A program has survived the output that this many samples include. Unlike a time, the count does not grow while the control
 /// node is stalled.

@@ -11,7 +11,7 @@ use perjury_workloads::signature_of_report;
 
 use super::{Line, Output, Signatures, lines_of};
 use crate::protocol::secrets::Secrets;
-use crate::schema::LogPattern;
+use perjury_system_file::LogPattern;
 
 const LINES_BEFORE: usize = 3;
 const LINES_AFTER: usize = 5;

@@ -19,11 +19,11 @@ use super::ExternalCluster;
 use super::restart::address_complaint;
 use crate::protocol::secrets::Secrets;
 use crate::protocol::without_colours;
-use crate::schema::SystemFile;
 use assertions::AssertionReader;
 pub(super) use evidence::Evidence;
 use logs::LogReader;
 use perjury_engine::log_reports;
+use perjury_system_file::SystemFile;
 
 const SAMPLE_INTERVAL_NS: u64 = 100_000_000;
 

@@ -10,8 +10,8 @@ use perjury_workloads::{Gap, GapKind};
 
 use super::steps::{LineError, Steps};
 use super::{Outcome, Procedure};
-use crate::schema::{FaultTable, LocatedTemplate};
-use crate::syntax::is_http;
+use perjury_system_file::syntax::is_http;
+use perjury_system_file::{FaultTable, LocatedTemplate};
 
 /// How long after `undo` or a restart an exit is still attributed to the fault.
 const AFTERMATH: Duration = Duration::from_millis(500);

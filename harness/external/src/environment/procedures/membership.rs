@@ -17,8 +17,8 @@ use super::{Outcome, Procedure};
 use crate::driver::meaning::answer_context;
 use crate::layout::Process;
 use crate::protocol::abbreviate;
-use crate::schema::{DEFAULT_SCRIPT_TIMEOUT, MembershipTable, Script};
-use crate::syntax::is_http;
+use perjury_system_file::syntax::is_http;
+use perjury_system_file::{DEFAULT_SCRIPT_TIMEOUT, MembershipTable, Script};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 

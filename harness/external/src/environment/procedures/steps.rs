@@ -17,8 +17,10 @@ use crate::environment::polling::growing_pause;
 use crate::environment::queries::{KILLED_WITH_DISK, QueryPurpose, is_affirmative, run_exchange};
 use crate::environment::{ExternalCluster, LoopEvent};
 use crate::protocol::{Exchange, Reply, abbreviate};
-use crate::schema::{CLIENT_PREFIX, DEFAULT_START_TIMEOUT, LocatedTemplate, SystemFile, unprotect_request};
-use crate::syntax::{READ_ALL, is_http};
+use perjury_system_file::syntax::{READ_ALL, is_http};
+use perjury_system_file::{
+    CLIENT_PREFIX, DEFAULT_START_TIMEOUT, LocatedTemplate, SystemFile, unprotect_request,
+};
 
 const GONE: &str = "the run has ended";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -13,7 +13,7 @@ use super::CODES;
 use super::outcome_fields::{is_conventional, is_success, is_used};
 use super::services::{self, Services};
 use crate::protocol::validate;
-use crate::schema::{
+use perjury_system_file::{
     CLIENT_PREFIX, Expression, LocatedTemplate, RequestTemplate, SystemFile, is_true, unprotect,
 };
 

@@ -4,7 +4,7 @@
 
 use serde_json::Value as Json;
 
-use crate::schema::Expression;
+use perjury_system_file::Expression;
 
 /// All names are in lower case and without underscores.
 const SUCCESS: [&str; 11] = [

@@ -7,7 +7,7 @@ use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, MethodDescriptor, S
 use protox::file::{File, FileResolver, GoogleFileResolver};
 use serde_json::{Value as Json, json};
 
-use crate::schema::{SystemFile, find_nearest};
+use perjury_system_file::{SystemFile, find_nearest};
 
 /// The methods that requests can call.
 #[derive(Clone, Debug, Default)]

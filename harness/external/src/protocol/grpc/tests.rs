@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::*;
 use crate::protocol::validate;
-use crate::schema::SystemFile;
+use perjury_system_file::SystemFile;
 
 const SERVICE: &str = r#"syntax = "proto3";
 package kv;

@@ -16,7 +16,7 @@ use reqwest::{Certificate, Client, ClientBuilder, Method, StatusCode, Url, retry
 use tokio::runtime::{Builder, Runtime};
 
 use super::{Connection, Destination, Exchange, Headers, Reply, Settings, json};
-use crate::syntax::METHODS;
+use perjury_system_file::syntax::METHODS;
 
 /// More redirects than this are treated as a loop.
 const MAX_REDIRECTS: usize = 5;

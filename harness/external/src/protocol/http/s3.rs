@@ -6,7 +6,7 @@ use reqwest::{Method, Url};
 
 use crate::protocol::Headers;
 use crate::protocol::secrets::percent_decode;
-use crate::syntax::URL_ESCAPES;
+use perjury_system_file::syntax::URL_ESCAPES;
 
 /// Precedes `http` or `https` in a URL whose requests are signed.
 pub(super) const SCHEME_PREFIX: &str = "s3+";

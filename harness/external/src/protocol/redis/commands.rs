@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::syntax::split_unquoted;
+use perjury_system_file::syntax::split_unquoted;
 
 /// Options that may begin the second line of a long command.
 const OPTIONS: &[&str] = &[

@@ -10,8 +10,8 @@ use std::sync::OnceLock;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use crate::schema::{LocatedTemplate, RequestTemplate, SystemFile, Template};
-use crate::syntax::URL_ESCAPES;
+use perjury_system_file::syntax::URL_ESCAPES;
+use perjury_system_file::{LocatedTemplate, RequestTemplate, SystemFile, Template};
 
 /// What replaces a credential.
 pub const REDACTED: &str = "REDACTED";

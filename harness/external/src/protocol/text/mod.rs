@@ -16,9 +16,9 @@ use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
 use super::{Connection, Destination, Exchange, Reply, Settings, abbreviate, json, tcp};
-use crate::schema::{Framing, ResponseEnd};
 pub(super) use patterns::check;
 pub(crate) use patterns::recognize;
+use perjury_system_file::{Framing, ResponseEnd};
 
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 

@@ -5,7 +5,7 @@ use regex::Regex;
 use serde_json::Value as Json;
 
 use crate::protocol::{Exchange, validate};
-use crate::schema::{RequestTemplate, SystemFile};
+use perjury_system_file::{RequestTemplate, SystemFile};
 
 /// A pattern that accepts one of these accepts errors that its author has not considered.
 const UNFORESEEN: [&str; 3] = ["UNFORESEEN", "unforeseen", "ERR something unforeseen"];

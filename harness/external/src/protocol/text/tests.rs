@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::*;
 use crate::protocol::validate;
-use crate::schema::SystemFile;
+use perjury_system_file::SystemFile;
 
 fn parse(client: &str) -> Result<SystemFile, String> {
     let text =

@@ -24,7 +24,7 @@ mod wire;
 use std::time::{Duration, Instant};
 
 use super::{Connection, Contact, Destination, Exchange, Reply, Settings};
-use crate::syntax::split_unquoted;
+use perjury_system_file::syntax::split_unquoted;
 use session::{NoAnswer, Session};
 use wire::{Answer, Command, ErrorCode};
 

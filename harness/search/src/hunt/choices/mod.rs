@@ -7,7 +7,6 @@ mod recordings;
 use std::collections::BTreeMap;
 
 use perjury_engine::{Environment, Error, Events, Result, TestSpec};
-use perjury_external::schema::SystemFile;
 use perjury_external::{data_paths, feasible, load, repertoire, targets};
 use perjury_nemesis::faults::failpoint::Effect;
 use perjury_nemesis::faults::graceful_restart;
@@ -15,6 +14,7 @@ use perjury_nemesis::{FaultSort, NamedNemesis, Nemesis, catalogue, faults};
 use perjury_results::MachineLimits;
 use perjury_results::hunt::HuntCoverage;
 use perjury_runner::Failover;
+use perjury_system_file::SystemFile;
 
 use super::schedule::Schedule;
 pub(super) use recipe::{Part, Recipe};

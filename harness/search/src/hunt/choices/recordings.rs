@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use perjury_engine::{Error, Result, TestSpec};
 use perjury_external::crash_states::{allows_fault, maintenance_faults, obstacle};
-use perjury_external::schema::CRASH_STATES;
 use perjury_nemesis::faults::{graceful_restart, lagging_follower};
 use perjury_nemesis::{NamedNemesis, TargetClass};
+use perjury_system_file::CRASH_STATES;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 

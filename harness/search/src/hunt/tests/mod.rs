@@ -7,9 +7,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use perjury_engine::{Bundled, Target};
-use perjury_external::schema::SystemFile;
 use perjury_results::hunt::{HuntRecord, KINDS_VERSION, RunGroup};
 use perjury_results::{RunStore, TestRecord, VerdictRecord};
+use perjury_system_file::SystemFile;
 use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
 

@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 
 use crate::driver::meaning::{answer_context, reports_error};
 use crate::protocol::{Complete, Reply, TEMPORARY_STATUSES, Table, first_value, json};
-use crate::schema::{Expression, is_true};
+use perjury_system_file::{Expression, is_true};
 
 /// The variables with which an expression interprets errors.
 const ERROR_NAMES: [&str; 3] = ["status", "code", "error"];

@@ -18,7 +18,7 @@ use perjury_verdict::data::{DataChecks, Integrity, IntegrityCheck, ReplicaSet};
 use super::Steps;
 use crate::environment::ExternalCluster;
 use crate::environment::polling::SHORTEST_PAUSE;
-use crate::schema::RequestTemplate;
+use perjury_system_file::RequestTemplate;
 use subject::Subject;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -9,8 +9,8 @@ use super::Steps;
 use crate::environment::queries::{QueryPurpose, run_exchange};
 use crate::protocol::secrets::Secrets;
 use crate::protocol::{Exchange, Reply, Responder};
-use crate::schema::{CLIENT_PREFIX, RequestTemplate, unprotect};
-use crate::syntax::absolute_url;
+use perjury_system_file::syntax::absolute_url;
+use perjury_system_file::{CLIENT_PREFIX, RequestTemplate, unprotect};
 
 /// A program, and the request that checks it.
 pub(super) struct Subject {

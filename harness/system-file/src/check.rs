@@ -464,7 +464,7 @@ impl SystemFile {
     }
 
     /// Whether a template needs `{{ password }}`. One that gives it a default means an optional setting.
-    pub(crate) fn uses_password(&self) -> bool {
+    pub fn uses_password(&self) -> bool {
         let mut texts = self
             .groups
             .iter()
@@ -475,7 +475,7 @@ impl SystemFile {
     }
 
     /// Whether `{{ password }}` is generated for each run.
-    pub(crate) fn generates_password(&self) -> bool {
+    pub fn generates_password(&self) -> bool {
         self.uses_password() && !self.defines("password")
     }
 
@@ -512,7 +512,7 @@ impl SystemFile {
     }
 
     /// The clients' port if there is no `url`: the one named `http` or `client`, or the only one.
-    pub(crate) fn client_port(&self) -> Option<&str> {
+    pub fn client_port(&self) -> Option<&str> {
         let groups = self.groups.iter();
         let groups = groups.filter(|group| {
             self.clients
@@ -526,17 +526,18 @@ impl SystemFile {
 }
 
 impl ProcessGroup {
-    pub(crate) fn templates(&self) -> impl Iterator<Item = &LocatedTemplate> {
+    /// All of its templates.
+    pub fn templates(&self) -> impl Iterator<Item = &LocatedTemplate> {
         check_templates(self)
     }
 
     /// Whether any of its templates uses this variable.
-    pub(crate) fn uses(&self, name: &str) -> bool {
+    pub fn uses(&self, name: &str) -> bool {
         self.templates().any(|text| text.template.uses(name))
     }
 
     /// The port to which queries for this kind of process are sent.
-    pub(crate) fn main_port(&self) -> Option<&str> {
+    pub fn main_port(&self) -> Option<&str> {
         main_port(self.ports.iter().map(String::as_str).collect())
     }
 }

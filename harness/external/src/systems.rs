@@ -1,4 +1,4 @@
-//! The system files that ship with Perjury.
+//! Opens a system file by its name or path.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,30 +6,9 @@ use std::path::Path;
 use perjury_engine::{Error, Result};
 
 use super::protocol::secrets::REDACTED;
-use super::schema::SystemFile;
+use perjury_system_file::SystemFile;
 
-/// Name and text of each.
-const SHIPPED: &[(&str, &str)] = &[
-    ("etcd", include_str!("etcd.toml")),
-    ("mariadb", include_str!("mariadb.toml")),
-    ("postgres", include_str!("postgres.toml")),
-    ("redis", include_str!("redis.toml")),
-    ("seaweedfs", include_str!("seaweedfs.toml")),
-    ("zookeeper", include_str!("zookeeper.toml")),
-];
-
-/// The names of the shipped files.
-pub fn names() -> impl Iterator<Item = &'static str> {
-    SHIPPED.iter().map(|(name, _)| *name)
-}
-
-/// The text of a shipped file.
-pub fn text_of(name: &str) -> Option<&'static str> {
-    SHIPPED
-        .iter()
-        .find(|(shipped, _)| *shipped == name)
-        .map(|(_, text)| *text)
-}
+pub use perjury_system_file::shipped::{names, text_of};
 
 /// What `list` shows for a system whose documentation guarantees less than what its tests check by default.
 pub fn weaker_guarantee(name: &str) -> Option<&'static str> {

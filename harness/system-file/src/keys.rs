@@ -490,8 +490,8 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::schema::OPERATIONS;
-    use crate::schema::protocol_keys::PROTOCOL_KEYS;
+    use crate::OPERATIONS;
+    use crate::protocol_keys::PROTOCOL_KEYS;
 
     #[test]
     fn the_reader_accepts_the_example_of_every_key() {
@@ -514,7 +514,7 @@ mod tests {
             lines(WORKLOAD),
             lines(CLIENT) + &lines(PROTOCOL_KEYS)
         );
-        if let Err(problems) = crate::schema::read::read("all.toml", Path::new("."), &text, true) {
+        if let Err(problems) = crate::read::read("all.toml", Path::new("."), &text, true) {
             panic!("{problems}");
         }
     }

@@ -6,7 +6,7 @@ use super::check::Validator;
 use super::{ClientTable, WorkloadTable};
 
 /// The variable that is the same in all attempts of an operation.
-pub(crate) const REQUEST_ID: &str = "request_id";
+pub const REQUEST_ID: &str = "request_id";
 
 /// The built-in operations whose arguments are unique, so that a service can recognize a resend by them.
 const UNIQUE: [&str; 3] = ["append", "add", "enqueue"];

@@ -115,7 +115,7 @@ static INCLUDED: [IncludedStore; 3] = [
 
 impl IncludedStore {
     /// The attributes of its role in templates.
-    pub(crate) fn variables(&self, address: SocketAddrV4, password: &str) -> BTreeMap<&'static str, Value> {
+    pub fn variables(&self, address: SocketAddrV4, password: &str) -> BTreeMap<&'static str, Value> {
         let encoded = percent_encoding::utf8_percent_encode(password, URL_ESCAPES);
         let (url, user, (place, name)) = match self.protocol {
             StoreProtocol::Postgres => (
@@ -288,7 +288,7 @@ impl SystemFile {
     }
 
     /// The environment that points AWS's libraries to the first S3 store. Without it, they would look for the user's account.
-    pub(crate) fn aws_environment(&self, context: &Value) -> Option<BTreeMap<String, String>> {
+    pub fn aws_environment(&self, context: &Value) -> Option<BTreeMap<String, String>> {
         let store = context.get_attr(&self.included_s3()?.name).ok()?;
         let (url, password) = (
             store.get_attr("url").ok()?.to_string(),

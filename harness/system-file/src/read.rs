@@ -565,7 +565,7 @@ impl SystemFileReader<'_> {
 }
 
 /// The closest known word, if one is close enough to suggest.
-pub(crate) fn find_nearest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+pub fn find_nearest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     known
         .map(|one| (strsim::damerau_levenshtein(word, one), one))
         .filter(|(distance, one)| *distance <= 1.max(one.len() / 3))

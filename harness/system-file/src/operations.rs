@@ -9,7 +9,7 @@ pub fn required_keys(workload: &str) -> &'static [&'static str] {
 }
 
 /// The key under `[client]` for a workload's function.
-pub(crate) fn key_of<'f>(workload: &str, f: &'f Function) -> &'f str {
+pub fn key_of<'f>(workload: &str, f: &'f Function) -> &'f str {
     match f {
         Function::Read if required_keys(workload).contains(&"members") => "members",
         other => other.name(),

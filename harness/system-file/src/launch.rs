@@ -24,7 +24,7 @@ pub struct LaunchKeys {
 
 impl LaunchKeys {
     /// Whether `{{ folder }}` is defined. In other files, that may be the name of an optional setting.
-    pub(crate) fn defines_folder(&self) -> bool {
+    pub fn defines_folder(&self) -> bool {
         self.cwd.is_some() || !self.env.is_empty()
     }
 }
@@ -95,17 +95,12 @@ impl SystemFileReader<'_> {
 
 impl SystemFile {
     /// Whether the file says that its programs have addresses of their own, at which two clusters would meet.
-    pub(crate) fn has_fixed_addresses(&self) -> bool {
+    pub fn has_fixed_addresses(&self) -> bool {
         self.localhost == Some(true) || self.groups.iter().any(|group| !group.launch.ports.is_empty())
     }
 
     /// The number of a port of the process with this index, if it is fixed.
-    pub(crate) fn fixed_port(
-        &self,
-        group: &ProcessGroup,
-        name: &str,
-        index: u16,
-    ) -> Result<Option<u16>, String> {
+    pub fn fixed_port(&self, group: &ProcessGroup, name: &str, index: u16) -> Result<Option<u16>, String> {
         let text = match group.launch.ports.get(name).map(Vec::as_slice) {
             None => return Ok(None),
             Some([text]) => text,

@@ -10,6 +10,8 @@
 //!
 //! Strings are Jinja templates. In `[request, expression]`, the expression interprets the response. The whole file is validated
 //! before anything is started.
+//!
+//! This crate is internal to Perjury: its Rust interface may change with any release.
 
 mod check;
 mod check_client;
@@ -21,12 +23,15 @@ mod json_schema;
 mod keys;
 mod launch;
 mod operations;
+pub mod padding;
 mod placement;
 mod protocol_keys;
 mod read;
 mod read_client;
 mod read_tables;
+pub mod shipped;
 mod stores;
+pub mod syntax;
 mod tables;
 mod template;
 
@@ -42,18 +47,18 @@ use perjury_nemesis::Node;
 use perjury_runner::Failover;
 use perjury_workloads::Property;
 
-pub(crate) use check_client::{ABORT, PAUSE_MS};
-pub(super) use check_tables::is_request;
+pub use check_client::{ABORT, PAUSE_MS};
+pub use check_tables::is_request;
 pub use hunt::{CRASH_STATES, HuntTable};
-pub(crate) use idempotent::REQUEST_ID;
+pub use idempotent::REQUEST_ID;
 pub use json_schema::schema;
-pub(crate) use operations::key_of;
+pub use operations::key_of;
 pub use operations::required_keys;
 pub use perjury_workloads::Guarantee;
 pub use perjury_workloads::operations::OPERATIONS;
 pub use placement::{Host, Placement};
 pub use protocol_keys::{Framing, ProtocolOptions, ResponseEnd};
-pub(crate) use read::find_nearest;
+pub use read::find_nearest;
 pub use stores::{IncludedStore, Store, StoreProtocol};
 pub use tables::{
     CLIENT_PREFIX, DEFAULT_SCRIPT_TIMEOUT, FaultTable, LogPattern, MembershipTable, Script, WorkloadTable,
@@ -138,17 +143,17 @@ impl RequestTemplate {
     }
 
     /// The templates of the request and of its headers.
-    pub(crate) fn templates(&self) -> impl Iterator<Item = &LocatedTemplate> {
+    pub fn templates(&self) -> impl Iterator<Item = &LocatedTemplate> {
         std::iter::once(&self.text).chain(self.headers.iter().map(|(_, text)| text))
     }
 
     /// Whether the request or one of its headers uses this variable.
-    pub(crate) fn uses(&self, name: &str) -> bool {
+    pub fn uses(&self, name: &str) -> bool {
         self.templates().any(|text| text.template.uses(name))
     }
 
     /// Whether it is a query that the user's driver responds to.
-    pub(crate) fn is_for_driver(&self) -> bool {
+    pub fn is_for_driver(&self) -> bool {
         self.text.template.source().trim_start().starts_with("driver:")
     }
 
@@ -421,7 +426,7 @@ impl SystemFile {
     }
 
     /// Creates an error at a line of this file.
-    pub(crate) fn problem_at(&self, line: Option<usize>, what: String) -> Problem {
+    pub fn problem_at(&self, line: Option<usize>, what: String) -> Problem {
         Problem {
             file: self.file.clone(),
             line,
@@ -433,11 +438,7 @@ impl SystemFile {
     ///
     /// # Errors
     /// What is missing, with the file and line.
-    pub(crate) fn render(
-        &self,
-        text: &LocatedTemplate,
-        context: &minijinja::Value,
-    ) -> Result<String, String> {
+    pub fn render(&self, text: &LocatedTemplate, context: &minijinja::Value) -> Result<String, String> {
         let filled = text.template.fill(context);
         filled.map_err(|why| format!("{}:{}: `{}`: {why}", self.file, text.line, text.key))
     }
@@ -483,7 +484,7 @@ impl SystemFile {
     }
 
     /// The `--set` values, as the context of a template.
-    pub(crate) fn settings_context(&self) -> minijinja::Value {
+    pub fn settings_context(&self) -> minijinja::Value {
         minijinja::Value::from_pairs(
             self.settings
                 .iter()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use reqwest::header::HeaderName;
+use http::HeaderName;
 
 use super::check::{CLIENT_NAMES, NODE_NAMES, Validator, has_default};
 use super::{CLIENT_PREFIX, OPERATIONS, RequestTemplate, SystemFile};
@@ -15,7 +15,7 @@ pub const PAUSE_MS: &str = "pause_ms";
 
 impl SystemFile {
     /// The scheme of the clients' URL, unless it depends on more than the settings.
-    pub(crate) fn client_scheme(&self) -> Option<String> {
+    pub fn client_scheme(&self) -> Option<String> {
         let Some(url) = &self.clients.url else {
             return Some("http".to_owned());
         };
@@ -28,7 +28,7 @@ impl SystemFile {
     }
 
     /// Whether a request uses [`ABORT`] or [`PAUSE_MS`], and not a setting of that name.
-    pub(crate) fn takes_argument(&self, request: &RequestTemplate, name: &str) -> bool {
+    pub fn takes_argument(&self, request: &RequestTemplate, name: &str) -> bool {
         !self.defines(name)
             && request
                 .templates()

@@ -17,7 +17,7 @@ const MEMBERSHIP_NAMES: &[&str] = &["via", "member"];
 
 impl SystemFile {
     /// The lines of all faults and of `[membership]`.
-    pub(crate) fn script_lines(&self) -> impl Iterator<Item = &LocatedTemplate> {
+    pub fn script_lines(&self) -> impl Iterator<Item = &LocatedTemplate> {
         let faults = self.faults.iter().flat_map(FaultTable::lines);
         faults.chain(self.membership.iter().flat_map(MembershipTable::lines))
     }
@@ -273,7 +273,8 @@ impl<'a> Validator<'a> {
     }
 }
 
-pub(crate) fn is_request(line: &LocatedTemplate) -> bool {
+/// Whether a line is a request, and not a command.
+pub fn is_request(line: &LocatedTemplate) -> bool {
     let source = line.template.source();
     is_http(source) || source.starts_with(CLIENT_PREFIX)
 }

@@ -120,7 +120,7 @@ fn is_also_a_value(operand: &[Token<'_>], tokens: &[Token<'_>], tested: &[&[Toke
 mod tests {
     use minijinja::{Value, context};
 
-    use crate::schema::{Expression, is_true, text_of};
+    use crate::{Expression, is_true, text_of};
 
     fn evaluate(source: &str, is_condition: bool, no: impl Into<Value>) -> Value {
         let no: Value = no.into();

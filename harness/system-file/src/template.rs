@@ -163,7 +163,7 @@ impl Template {
     }
 
     /// Renders the template before a cluster exists: undefined variables, such as addresses, are empty.
-    pub(crate) fn preview(&self, context: &Value) -> Result<String, String> {
+    pub fn preview(&self, context: &Value) -> Result<String, String> {
         ANSWERS
             .render_str(self.source, context)
             .map_err(|error| explain(&error))

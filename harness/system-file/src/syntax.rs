@@ -3,7 +3,7 @@
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 
 /// The characters that are percent-encoded in a URL.
-pub(super) const URL_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC
+pub const URL_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
