@@ -22,9 +22,9 @@ use perjury_inject::host::spawn;
 use perjury_runner::{FinishedTest, exit};
 use perjury_workloads::{Anomaly, AnomalyKind, Gap, GapKind, signature_of};
 
-use super::protocol::secrets::Secrets;
-use super::protocol::without_colours;
 use crate::installed;
+use perjury_clients::protocol::secrets::Secrets;
+use perjury_clients::protocol::without_colours;
 use perjury_system_file::{SystemFile, WorkloadTable, split_command};
 
 /// The property of its finding.

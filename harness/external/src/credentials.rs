@@ -7,7 +7,7 @@ use perjury_checker::Finding;
 use perjury_engine::{Error, Result, TestSpec};
 use perjury_results::{SystemFileRecord, TestRecord};
 
-use crate::protocol::secrets::{REDACTED, Secrets};
+use perjury_clients::protocol::secrets::{REDACTED, Secrets};
 use perjury_system_file::SystemFile;
 
 fn parse(stored: &SystemFileRecord, text: &str, settings: &BTreeMap<String, String>) -> Option<SystemFile> {

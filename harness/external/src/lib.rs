@@ -14,7 +14,6 @@ pub mod feasible;
 pub mod installed;
 pub mod layout;
 pub mod load;
-pub mod protocol;
 pub mod repertoire;
 mod system;
 pub mod systems;

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use perjury_engine::{Error, Result};
 
-use super::protocol::secrets::REDACTED;
+use perjury_clients::protocol::secrets::REDACTED;
 use perjury_system_file::SystemFile;
 
 pub use perjury_system_file::shipped::{names, text_of};
@@ -53,14 +53,14 @@ pub fn open(name: &str, settings: &BTreeMap<String, String>, needs_client: bool)
     let folder = Path::new(name).parent().unwrap_or(Path::new(""));
     let folder = std::path::absolute(folder.join(".")).map_err(unreadable)?;
     let system_file = parse(name, &folder, &text, settings).map_err(Error::usage)?;
-    super::protocol::validate(&system_file).map_err(Error::usage)?;
+    perjury_clients::protocol::validate(&system_file).map_err(Error::usage)?;
     Ok(system_file)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::secrets::Secrets;
+    use perjury_clients::protocol::secrets::Secrets;
 
     #[test]
     fn shipped_system_files_are_valid() {

@@ -9,7 +9,8 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use perjury_checker::{Function, Value};
-use perjury_external::driver::message::{self, CONNECTION_REFUSED, Hello, PRECONDITION, Request};
+use perjury_clients::message::{self, CONNECTION_REFUSED, PRECONDITION, Request};
+use perjury_external::driver::Hello;
 use perjury_external::driver::{DriverOutput, EmbeddedDriver, OnOutput, SendRequest};
 use perjury_workloads::Call;
 use perjury_workloads::lock::{ACQUIRE, RELEASE};

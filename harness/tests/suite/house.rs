@@ -11,7 +11,7 @@ fn root() -> PathBuf {
 }
 
 /// Each crate's folder, and the other crates that it may depend on.
-const ALLOWED_DEPENDENCIES: [(&str, &str); 21] = [
+const ALLOWED_DEPENDENCIES: [(&str, &str); 22] = [
     ("checker", ""),
     ("nemesis", ""),
     ("nemesis/disk", ""),
@@ -26,9 +26,10 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 21] = [
         "checker disk nemesis results runner verdict workloads",
     ),
     ("harness/system-file", "checker nemesis runner verdict workloads"),
+    ("harness/clients", "checker runner system-file verdict workloads"),
     (
         "harness/external",
-        "checker disk engine inject nemesis relay results runner system-file verdict workloads",
+        "checker clients disk engine inject nemesis relay results runner system-file verdict workloads",
     ),
     (
         "harness/maelstrom",
@@ -36,7 +37,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 21] = [
     ),
     (
         "harness/search",
-        "checker engine external nemesis results runner system-file verdict",
+        "checker clients engine external nemesis results runner system-file verdict",
     ),
     ("systems", ""),
     ("systems/generals", "nemesis systems"),
@@ -55,7 +56,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 21] = [
     ),
     (
         "harness",
-        "checker engine external generals inject maelstrom mining nemesis node results runner search simulator system-file systems verdict workloads",
+        "checker clients engine external generals inject maelstrom mining nemesis node results runner search simulator system-file systems verdict workloads",
     ),
 ];
 
@@ -266,6 +267,7 @@ fn commands_print_only_through_cli_stdout() {
 fn engine_and_environments_do_not_print() {
     let mut files = Vec::new();
     for folder in [
+        "harness/clients",
         "harness/engine",
         "harness/external",
         "harness/maelstrom",

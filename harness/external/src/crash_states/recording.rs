@@ -18,7 +18,7 @@ use super::images::Images;
 use super::{Site, crash_kinds, faults};
 use crate::environment::ExternalCluster;
 use crate::environment::outside_state::OutsideState;
-use crate::protocol::secrets::Secrets;
+use perjury_clients::protocol::secrets::Secrets;
 
 /// The longest delays of file operations. They widen the windows in which a response overtakes its write.
 const MAX_DELAYS_MS: [u64; 5] = [0, 1, 10, 10, 20];

@@ -21,7 +21,7 @@ use crate::environment::outside_reads::OutsideReads;
 use crate::environment::outside_state::{list_files, list_relative, words_of};
 use crate::feasible;
 use crate::layout::{Layout, PortNumbers};
-use crate::protocol::secrets::Secrets;
+use perjury_clients::protocol::secrets::Secrets;
 use perjury_system_file::SystemFile;
 
 const MAX_PID_FILE_BYTES: u64 = 4096;

@@ -7,13 +7,14 @@ use std::process::ExitCode;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use super::client::TemplateClient;
-use super::meaning::{Outcome, Rules};
-use super::message::{DriverConfig, Hello, RawExchange, Request, Response, SETUP, Welcome};
 use super::routes::{Route, Routes};
+use crate::driver::{DriverConfig, Hello, Welcome};
 use crate::layout::Layout;
-use crate::protocol::secrets::Secrets;
-use crate::protocol::{self, Connection, Destination, Exchange, Responder, Settings};
+use perjury_clients::client::TemplateClient;
+use perjury_clients::meaning::{Outcome, Rules};
+use perjury_clients::message::{RawExchange, Request, Response, SETUP};
+use perjury_clients::protocol::secrets::Secrets;
+use perjury_clients::protocol::{self, Connection, Destination, Exchange, Responder, Settings};
 use perjury_system_file::SystemFile;
 use perjury_system_file::syntax::{ACCEPTS, ASK, READ_ALL, absolute_url};
 

@@ -3,10 +3,7 @@
 //! The built-in protocols also run in a driver ([`built_in`]), so that all operations take the same path.
 
 pub mod built_in;
-mod client;
-pub mod meaning;
-pub mod message;
-pub(super) mod preview;
+mod hello;
 mod routes;
 
 use std::io::{self, BufRead, BufReader, Write};
@@ -14,9 +11,10 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use message::{Hello, Request, Response, Welcome};
+pub use hello::{DriverConfig, Hello, Welcome};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use perjury_clients::message::{Request, Response};
 
 use perjury_engine::StartError;
 use perjury_inject::net::{CLIENTS, Net};

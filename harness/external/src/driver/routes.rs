@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use minijinja::Value;
 use perjury_nemesis::Node;
 
-use super::message::NO_LEADER;
 use crate::layout::Layout;
-use crate::protocol::Destination;
+use perjury_clients::message::NO_LEADER;
+use perjury_clients::protocol::Destination;
 use perjury_system_file::SystemFile;
 
 /// The destination of a request, and the context of its template.

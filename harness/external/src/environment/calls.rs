@@ -15,10 +15,10 @@ use serde_json::Value as Json;
 
 use super::ExternalCluster;
 use super::stray_values::StrayValues;
-use crate::driver::meaning::{Offsets, Outcome, history_result, is_false, without_objects};
-use crate::driver::message::{PRECONDITION, Request, Response, is_unsent};
-use crate::protocol::abbreviate;
 use crate::unreadable::Unreadable;
+use perjury_clients::meaning::{Offsets, Outcome, history_result, is_false, without_objects};
+use perjury_clients::message::{PRECONDITION, Request, Response, is_unsent};
+use perjury_clients::protocol::abbreviate;
 use perjury_system_file::padding;
 use perjury_system_file::{key_of, required_keys};
 

@@ -6,8 +6,9 @@ use perjury_engine::StartError;
 use perjury_inject::net::Net;
 
 use super::logs::Log;
-use crate::driver::message::{Hello, LEADER};
+use crate::driver::Hello;
 use crate::driver::{Driver, DriverOutput};
+use perjury_clients::message::LEADER;
 use perjury_system_file::SystemFile;
 
 /// Starts a driver. If it does not come up, the error has the end of its log.

@@ -9,10 +9,10 @@ use perjury_runner::ClusterView;
 
 use super::programs::Programs;
 use super::queries::{Querier, QueryPurpose, run_exchange};
-use crate::driver::meaning::answer_context;
-use crate::driver::message::Response;
 use crate::layout::Layout;
-use crate::protocol::{Exchange, Reply};
+use perjury_clients::meaning::answer_context;
+use perjury_clients::message::Response;
+use perjury_clients::protocol::{Exchange, Reply};
 use perjury_system_file::{SystemFile, is_true, text_of};
 
 /// How often each node is queried.

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use perjury_results::logs::without_escapes;
 
-use crate::protocol::secrets::Secrets;
+use perjury_clients::protocol::secrets::Secrets;
 
 /// How long the last output of a program is waited for. A process that it left behind can keep the pipe open.
 const DRAIN_LIMIT: Duration = Duration::from_millis(500);

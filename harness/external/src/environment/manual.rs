@@ -12,7 +12,7 @@ use serde_json::Value as Json;
 
 use super::ExternalCluster;
 use super::queries::{QueryPurpose, is_affirmative, text_of_answer};
-use crate::driver::message::{Delivery, Request, Response};
+use perjury_clients::message::{Delivery, Request, Response};
 use perjury_engine::StartError;
 use perjury_system_file::DEFAULT_START_TIMEOUT;
 

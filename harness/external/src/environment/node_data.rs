@@ -11,7 +11,7 @@ use perjury_inject::host::beside;
 use perjury_inject::host::guard::Guard;
 
 use super::ExternalCluster;
-use crate::protocol::secrets::Secrets;
+use perjury_clients::protocol::secrets::Secrets;
 
 /// Lists the files that were not kept.
 const OMITTED: &str = "omitted.txt";

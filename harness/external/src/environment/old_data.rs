@@ -16,8 +16,8 @@ use serde_json::Value as Json;
 use super::ExternalCluster;
 use super::outside_files::FRESH_DIRECTORY_HINT;
 use super::queries::QueryPurpose;
-use crate::driver::message::{Request, Response};
-use crate::protocol::abbreviate;
+use perjury_clients::message::{Request, Response};
+use perjury_clients::protocol::abbreviate;
 use perjury_system_file::{key_of, required_keys};
 
 /// Every run of a named workload begins with these.

@@ -18,7 +18,7 @@ use super::responses::Kills;
 use super::shared_disk::{FIRST_PROGRAM, SharedDisk};
 use crate::data_paths::ConfigFiles;
 use crate::layout::{Layout, Process};
-use crate::protocol::secrets::Secrets;
+use perjury_clients::protocol::secrets::Secrets;
 use perjury_inject::host::failpoints::{Instrumentation, Trigger};
 use perjury_inject::host::launch::Launch;
 use perjury_inject::host::supervisor::{self, LostWrites, Report, SupervisorCommand, SupervisorHandle, Tail};

@@ -13,11 +13,11 @@ use perjury_inject::net::Net;
 use super::LoopEvent;
 use super::programs::Programs;
 use crate::driver::Driver;
-use crate::driver::meaning::answer_context;
-use crate::driver::message::{LEADER, RawExchange, Request, Response};
 use crate::layout::Layout;
-use crate::protocol::secrets::Secrets;
-use crate::protocol::{Exchange, Reply};
+use perjury_clients::meaning::answer_context;
+use perjury_clients::message::{LEADER, RawExchange, Request, Response};
+use perjury_clients::protocol::secrets::Secrets;
+use perjury_clients::protocol::{Exchange, Reply};
 use perjury_system_file::syntax::{ACCEPTS, ASK, READ_ALL, is_http};
 use perjury_system_file::{
     CLIENT_PREFIX, RequestTemplate, SystemFile, is_true, split_command, text_of, unprotect,

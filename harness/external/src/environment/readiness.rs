@@ -8,8 +8,8 @@ use perjury_engine::event_loop::Inbox;
 use perjury_runner::Input;
 
 use super::queries::{Querier, QueryPurpose, is_affirmative};
-use crate::driver::message::Response;
 use crate::layout::Layout;
+use perjury_clients::message::Response;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(2);

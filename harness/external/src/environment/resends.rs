@@ -7,7 +7,7 @@ use perjury_checker::words::sanitize;
 use perjury_nemesis::Node;
 
 use super::ExternalCluster;
-use crate::driver::message::Request;
+use perjury_clients::message::Request;
 
 impl ExternalCluster {
     /// A random UUID, if the operation is idempotent. It is not seeded, because a restart on an image must not repeat one.

@@ -4,8 +4,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::driver::message::{CONNECTION_REFUSED, NO_LEADER, PRECONDITION, Response};
-use crate::protocol::secrets::Secrets;
+use perjury_clients::message::{CONNECTION_REFUSED, NO_LEADER, PRECONDITION, Response};
+use perjury_clients::protocol::secrets::Secrets;
 
 /// When programs were killed, for the threads that read responses.
 #[derive(Clone, Debug, Default)]

@@ -15,7 +15,7 @@ use perjury_verdict::{Circumstance, Incident};
 use super::ExternalCluster;
 use super::polling::{SHORTEST_PAUSE, growing_pause};
 use super::programs::mentions_taken_address;
-use crate::protocol::without_colours;
+use perjury_clients::protocol::without_colours;
 
 /// How long the first fault waits for the integrity check, since maintenance may repair the damage.
 const INTEGRITY_WAIT: Duration = Duration::from_secs(3);

@@ -14,7 +14,7 @@ use perjury_verdict::DiskConflictKind;
 
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::{ExternalCluster, LoopEvent, calls, leader, readiness};
-use crate::driver::message::Request;
+use perjury_clients::message::Request;
 
 /// How long a driver may take to report an operation beyond its timeout.
 const GRACE: Duration = Duration::from_millis(500);

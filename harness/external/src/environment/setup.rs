@@ -6,9 +6,9 @@ use perjury_nemesis::Node;
 
 use super::ExternalCluster;
 use super::queries::{QueryPurpose, run_exchange};
-use crate::driver::meaning::answer_context;
-use crate::driver::message::{NO_LEADER, Request, Response, SETUP};
-use crate::protocol::Exchange;
+use perjury_clients::meaning::answer_context;
+use perjury_clients::message::{NO_LEADER, Request, Response, SETUP};
+use perjury_clients::protocol::Exchange;
 use perjury_engine::StartError;
 use perjury_system_file::syntax::is_http;
 use perjury_system_file::{LocatedTemplate, text_of};

@@ -9,7 +9,7 @@ use super::directories::{self, Modes};
 use super::queries::{QueryPurpose, is_affirmative};
 use super::setup::SetupTime;
 use super::{ExternalCluster, LoopEvent};
-use crate::driver::message::Response;
+use perjury_clients::message::Response;
 use perjury_engine::StartError;
 use perjury_runner::Input;
 use perjury_system_file::{DEFAULT_START_TIMEOUT, LocatedTemplate, unprotect};

@@ -7,7 +7,7 @@ use perjury_workloads::{Gap, GapKind};
 use serde_json::Value as Json;
 
 use super::old_data::number_of;
-use crate::driver::message::Request;
+use perjury_clients::message::Request;
 
 #[derive(Debug, Default)]
 pub(super) struct StrayValues {

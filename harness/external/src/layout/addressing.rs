@@ -8,7 +8,7 @@ use perjury_inject::net::Address;
 use perjury_nemesis::Node;
 
 use super::Layout;
-use crate::protocol::address_of;
+use perjury_clients::protocol::address_of;
 use perjury_system_file::SystemFile;
 
 /// The first of the sample ports, chosen so that no template is likely to contain one.

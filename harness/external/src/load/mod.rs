@@ -11,8 +11,8 @@ pub use perjury_workloads::{Load, LoadOption};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::driver::meaning::is_read;
-use super::driver::message::{Delivery, Request};
+use perjury_clients::meaning::is_read;
+use perjury_clients::message::{Delivery, Request};
 use perjury_system_file::SystemFile;
 pub use resends::Resends;
 pub(super) use support::missing_padding;

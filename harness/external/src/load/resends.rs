@@ -13,7 +13,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-use crate::driver::message::{Request, Response, is_unsent};
+use perjury_clients::message::{Request, Response, is_unsent};
 
 /// Above the ids of the runner's attempts, and below those of queries.
 const FIRST_ID: u64 = 1 << 51;

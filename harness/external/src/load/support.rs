@@ -7,9 +7,9 @@ use perjury_workloads::LoadOption;
 use regex::Regex;
 use serde_json::{Value as Json, json};
 
-use crate::driver::message::PIPELINE;
-use crate::driver::preview::{render, requests};
-use crate::protocol::redis;
+use perjury_clients::message::PIPELINE;
+use perjury_clients::preview::{render, requests};
+use perjury_clients::protocol::redis;
 use perjury_system_file::{ABORT, PAUSE_MS, RequestTemplate, SystemFile, required_keys};
 
 /// Checks the load options of a test.

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use crate::driver::message::Request;
+use perjury_clients::message::Request;
 
 /// The node, function, key and argument of a request.
 type Identity = [String; 4];

@@ -6,7 +6,7 @@ use perjury_nemesis::Node;
 use serde_json::{Value as Json, json};
 
 use super::{Answer, RETRY_PAUSE, Result, TIMEOUT_HINT, Trial, TrialError};
-use crate::protocol::INVALID_CERTIFICATE;
+use perjury_clients::protocol::INVALID_CERTIFICATE;
 
 /// The timeout of a request that is repeated until the cluster is available.
 pub(super) const ATTEMPT_LIMIT: Duration = Duration::from_secs(3);

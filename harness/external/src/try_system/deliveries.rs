@@ -4,9 +4,9 @@ use perjury_workloads::{LoadOption, operations};
 use serde_json::json;
 
 use super::{Answer, LAG_LIMIT, Result, Trial};
-use crate::driver::message::Delivery;
 use crate::load::missing_padding;
 use crate::workloads::serves_workload;
+use perjury_clients::message::Delivery;
 use perjury_system_file::ABORT;
 
 const VALUE_SIZE: u32 = 64;

@@ -10,8 +10,8 @@ use serde_json::{Value as Json, json};
 use super::availability::ATTEMPT_LIMIT;
 use super::markers::Marker;
 use super::{Answer, Result, Trial, describe_response};
-use crate::driver::message::RawExchange;
-use crate::protocol::Exchange;
+use perjury_clients::message::RawExchange;
+use perjury_clients::protocol::Exchange;
 
 /// The timeout of a request that a fault probably blocks.
 const BLOCKED_LIMIT: Duration = Duration::from_secs(1);

@@ -8,7 +8,7 @@ use serde_json::{Value as Json, json};
 
 use super::availability::ATTEMPT_LIMIT;
 use super::{Answer, RETRY_PAUSE, Result, Trial};
-use crate::driver::meaning::history_result;
+use perjury_clients::meaning::history_result;
 
 /// Markers are above the values of the other checks.
 const FIRST_MARKER: u64 = 1_000;

@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 
 use super::markers::Marker;
 use super::{Answer, LIMIT, RETRY_PAUSE, Result, Trial};
-use crate::driver::meaning::{history_result, is_false};
+use perjury_clients::meaning::{history_result, is_false};
 
 /// How long a second `acquire` may wait for the lock. It is shorter than any lease.
 const CONTENDED_LIMIT: std::time::Duration = std::time::Duration::from_millis(500);

@@ -3,8 +3,8 @@
 use serde_json::Value as Json;
 
 use super::{Answer, LAG_LIMIT, Result, Trial, UNAVAILABLE};
-use crate::driver::meaning::means_missing;
-use crate::protocol::{Exchange, Reply};
+use perjury_clients::meaning::means_missing;
+use perjury_clients::protocol::{Exchange, Reply};
 
 /// How systems say that a key is missing.
 const PHRASES: [&str; 10] = [

@@ -24,12 +24,12 @@ use perjury_nemesis::Node;
 use perjury_workloads::kafka::{COMPACTED, LOG_TXN};
 use serde_json::{Value as Json, json};
 
-use super::driver::meaning::history_result;
-use super::driver::message::{Delivery, PRECONDITION, RawExchange};
 use super::environment::{ExternalCluster, FRESH_DIRECTORY_HINT};
-use super::protocol::{Exchange, abbreviate};
 use markers::Marker;
 pub use network::try_partition_network;
+use perjury_clients::meaning::history_result;
+use perjury_clients::message::{Delivery, PRECONDITION, RawExchange};
+use perjury_clients::protocol::{Exchange, abbreviate};
 use perjury_engine::StartError;
 use perjury_system_file::{DEFAULT_START_TIMEOUT, OPERATIONS, SystemFile};
 pub use report::Report;
@@ -417,7 +417,7 @@ impl<'a, 'o> Trial<'a, 'o> {
     /// Sends the operations that no check has used, for example because their counterpart is missing.
     fn try_remaining_operations(&mut self) -> Result<()> {
         for f in self.cluster.operations().to_vec() {
-            if self.tried.contains(&f) || f == super::driver::message::PIPELINE {
+            if self.tried.contains(&f) || f == perjury_clients::message::PIPELINE {
                 continue;
             }
             if !OPERATIONS.iter().any(|known| known.key == f) {

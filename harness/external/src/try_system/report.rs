@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use perjury_checker::words::sanitize_lines;
 
-use crate::protocol::secrets::Secrets;
+use perjury_clients::protocol::secrets::Secrets;
 
 /// Prints results and counts them. Any line may quote a response or a log, so none has credentials or control characters.
 pub struct Report<'o> {

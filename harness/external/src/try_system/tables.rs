@@ -12,8 +12,8 @@ use serde_json::{Value as Json, json};
 
 use super::markers::Marker;
 use super::{Answer, RETRY_PAUSE, Result, Trial};
-use crate::driver::meaning::without_objects;
 use crate::{checker, targets};
+use perjury_clients::meaning::without_objects;
 use perjury_system_file::{FaultTable, WorkloadTable};
 
 const CHECK_LIMIT: Duration = Duration::from_secs(60);

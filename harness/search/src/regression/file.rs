@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use perjury_clients::protocol::secrets::REDACTED;
 use perjury_engine::{Error, Events, Result, Target, TestSpec};
-use perjury_external::protocol::secrets::REDACTED;
 use perjury_nemesis::Plan;
 use perjury_verdict::regression::{ALLOWABLE_GAPS, Rate, RequiredCoverage};
 use serde::{Deserialize, Serialize};

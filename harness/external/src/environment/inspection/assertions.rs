@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 
 use super::evidence::AssertionPosition;
 use super::{Line, Output, Signatures, lines_of};
-use crate::protocol::secrets::Secrets;
+use perjury_clients::protocol::secrets::Secrets;
 
 const FIELD: &str = "antithesis_assert";
 

@@ -11,7 +11,7 @@ use perjury_inject::host::buffers::{Unflushed, unbuffering_variables};
 use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, CrashName, Ending, Exit, Origin, Written};
 
 use crate::environment::programs::Program;
-use crate::protocol::without_colours;
+use perjury_clients::protocol::without_colours;
 use perjury_system_file::ProcessGroup;
 
 /// A program has survived the output that this many samples include. Unlike a time, the count does not grow while the control

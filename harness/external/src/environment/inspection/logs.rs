@@ -10,7 +10,7 @@ use perjury_verdict::output::{LogMatch, Logs, MAX_LINE_CHARS, ScannedLog, Unread
 use perjury_workloads::signature_of_report;
 
 use super::{Line, Output, Signatures, lines_of};
-use crate::protocol::secrets::Secrets;
+use perjury_clients::protocol::secrets::Secrets;
 use perjury_system_file::LogPattern;
 
 const LINES_BEFORE: usize = 3;

@@ -17,11 +17,11 @@ use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, Exit, LogReport, MAX
 
 use super::ExternalCluster;
 use super::restart::address_complaint;
-use crate::protocol::secrets::Secrets;
-use crate::protocol::without_colours;
 use assertions::AssertionReader;
 pub(super) use evidence::Evidence;
 use logs::LogReader;
+use perjury_clients::protocol::secrets::Secrets;
+use perjury_clients::protocol::without_colours;
 use perjury_engine::log_reports;
 use perjury_system_file::SystemFile;
 

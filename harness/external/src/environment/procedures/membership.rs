@@ -14,9 +14,9 @@ use serde_json::Value as Json;
 
 use super::steps::Steps;
 use super::{Outcome, Procedure};
-use crate::driver::meaning::answer_context;
 use crate::layout::Process;
-use crate::protocol::abbreviate;
+use perjury_clients::meaning::answer_context;
+use perjury_clients::protocol::abbreviate;
 use perjury_system_file::syntax::is_http;
 use perjury_system_file::{DEFAULT_SCRIPT_TIMEOUT, MembershipTable, Script};
 

@@ -11,12 +11,12 @@ use perjury_runner::Input;
 use perjury_verdict::DiskConflictKind;
 use perjury_workloads::Gap;
 
-use crate::driver::meaning::{answer_context, reports_error};
-use crate::driver::message::{Request, Response, SETUP};
 use crate::environment::polling::growing_pause;
 use crate::environment::queries::{KILLED_WITH_DISK, QueryPurpose, is_affirmative, run_exchange};
 use crate::environment::{ExternalCluster, LoopEvent};
-use crate::protocol::{Exchange, Reply, abbreviate};
+use perjury_clients::meaning::{answer_context, reports_error};
+use perjury_clients::message::{Request, Response, SETUP};
+use perjury_clients::protocol::{Exchange, Reply, abbreviate};
 use perjury_system_file::syntax::{READ_ALL, is_http};
 use perjury_system_file::{
     CLIENT_PREFIX, DEFAULT_START_TIMEOUT, LocatedTemplate, SystemFile, unprotect_request,

@@ -6,8 +6,8 @@ use perjury_verdict::data::{CheckOutput, IntegrityResult};
 use regex::Regex;
 use serde_json::Value as Json;
 
-use crate::driver::meaning::{answer_context, reports_error};
-use crate::protocol::{Complete, Reply, TEMPORARY_STATUSES, Table, first_value, json};
+use perjury_clients::meaning::{answer_context, reports_error};
+use perjury_clients::protocol::{Complete, Reply, TEMPORARY_STATUSES, Table, first_value, json};
 use perjury_system_file::{Expression, is_true};
 
 /// The variables with which an expression interprets errors.

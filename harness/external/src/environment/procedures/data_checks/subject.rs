@@ -7,8 +7,8 @@ use perjury_verdict::data::Query;
 
 use super::Steps;
 use crate::environment::queries::{QueryPurpose, run_exchange};
-use crate::protocol::secrets::Secrets;
-use crate::protocol::{Exchange, Reply, Responder};
+use perjury_clients::protocol::secrets::Secrets;
+use perjury_clients::protocol::{Exchange, Reply, Responder};
 use perjury_system_file::syntax::absolute_url;
 use perjury_system_file::{CLIENT_PREFIX, RequestTemplate, unprotect};
 

@@ -57,7 +57,7 @@ impl Outcome {
     }
 
     /// The built-in driver's response with this outcome.
-    pub(super) fn into_response(self) -> Response {
+    pub fn into_response(self) -> Response {
         let mut response = Response::default();
         match self {
             Outcome::Ok(value) => (response.ok, response.value) = (true, value),
@@ -81,7 +81,7 @@ fn kind_of(system_file: &SystemFile, f: &str) -> Kind {
 
 /// What a system file says about the responses to one operation.
 #[derive(Clone, Copy)]
-pub(super) struct Rules<'a> {
+pub struct Rules<'a> {
     f: &'a str,
     kind: Kind,
     /// The operation's key, which expressions can use.
@@ -306,7 +306,7 @@ impl<'a> Rules<'a> {
 }
 
 /// Whether a `read` takes this error response for a missing key.
-pub(crate) fn means_missing(system_file: &SystemFile, reply: &Reply) -> bool {
+pub fn means_missing(system_file: &SystemFile, reply: &Reply) -> bool {
     Rules::new(system_file, "read").classify_reply(reply) == Outcome::Ok(Json::Null)
 }
 
@@ -334,7 +334,7 @@ pub fn answer_context(reply: &Reply) -> Value {
 }
 
 /// Many systems report errors with a status of success: `{"error": "no leader"}`.
-pub(crate) fn reports_error(json: &Json) -> bool {
+pub fn reports_error(json: &Json) -> bool {
     json.get("error")
         .is_some_and(|error| is_true(&Value::from(Serde(error))))
 }

@@ -308,7 +308,7 @@ impl Secrets {
     }
 
     /// Where each credential occurs, with its index: from left to right, and the longest first.
-    pub(crate) fn occurrences(&self, text: &str) -> Vec<(Range<usize>, usize)> {
+    pub fn occurrences(&self, text: &str) -> Vec<(Range<usize>, usize)> {
         let mut found = Vec::new();
         for (index, secret) in self.all().enumerate() {
             for (at, _) in text.match_indices(secret.as_str()) {

@@ -61,7 +61,7 @@ impl Destination {
 }
 
 /// The `HOST:PORT` of a URL.
-pub(crate) fn address_of(url: &str) -> &str {
+pub fn address_of(url: &str) -> &str {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let authority = rest.split(['/', '?']).next().unwrap_or(rest);
     authority.rsplit('@').next().unwrap_or(authority)
@@ -81,7 +81,7 @@ pub enum Exchange {
 }
 
 /// The HTTP statuses that mean "not now", whatever the body says.
-pub(crate) const TEMPORARY_STATUSES: [i64; 8] = [202, 408, 423, 425, 429, 502, 503, 504];
+pub const TEMPORARY_STATUSES: [i64; 8] = [202, 408, 423, 425, 429, 502, 503, 504];
 
 /// The codes that the built-in clients give to a request without a response.
 const NO_RESPONSE: [&str; 3] = ["timeout", "connection-refused", "connection-reset"];
@@ -89,7 +89,7 @@ const NO_RESPONSE: [&str; 3] = ["timeout", "connection-refused", "connection-res
 impl Exchange {
     /// Whether the server responded. `stated` is [`Connection::last_contact`]. A proxy may reject a request by closing the
     /// connection, so that decides nothing.
-    pub(crate) fn contact(&self, stated: Contact) -> Contact {
+    pub fn contact(&self, stated: Contact) -> Contact {
         match self {
             _ if stated != Contact::NotStated => stated,
             Exchange::Answered(reply) if TEMPORARY_STATUSES.contains(&reply.status) => Contact::Busy,
@@ -141,7 +141,7 @@ pub struct Reply {
 pub type Table = Vec<Vec<serde_json::Value>>;
 
 /// The first value of the first row; null if there is none.
-pub(crate) fn first_value(rows: &[Vec<serde_json::Value>]) -> serde_json::Value {
+pub fn first_value(rows: &[Vec<serde_json::Value>]) -> serde_json::Value {
     rows.first()
         .and_then(|row| row.first())
         .cloned()
@@ -177,7 +177,7 @@ pub struct Rows {
 
 impl Reply {
     /// An error in a protocol that has error codes.
-    pub(crate) fn of_error(code: String, text: String) -> Self {
+    pub fn of_error(code: String, text: String) -> Self {
         Reply {
             text: text.clone(),
             code: code.into(),
@@ -187,7 +187,7 @@ impl Reply {
     }
 
     /// A successful response with one value for each SQL statement.
-    pub(crate) fn of_values(values: &[serde_json::Value]) -> Self {
+    pub fn of_values(values: &[serde_json::Value]) -> Self {
         let json = match values {
             [] => serde_json::Value::Null,
             [one] => one.clone(),
@@ -201,7 +201,7 @@ impl Reply {
     }
 
     /// Its JSON, or else its text.
-    pub(crate) fn value(&self) -> serde_json::Value {
+    pub fn value(&self) -> serde_json::Value {
         match self.json.is_null() && self.text.trim() != "null" {
             true => self.text.as_str().into(),
             false => self.json.clone(),
@@ -230,14 +230,14 @@ pub fn abbreviate(text: &str, longest: usize) -> String {
 }
 
 /// A program's output without its ANSI colour codes.
-pub(crate) fn without_colours(text: &str) -> Cow<'_, str> {
+pub fn without_colours(text: &str) -> Cow<'_, str> {
     static COLOUR: LazyLock<Regex> =
         LazyLock::new(|| Regex::new("\x1b\\[[0-9;]*m").expect("a valid pattern"));
     COLOUR.replace_all(text, "")
 }
 
 /// How rustls reports a certificate that it does not trust.
-pub(crate) const INVALID_CERTIFICATE: &str = "invalid peer certificate";
+pub const INVALID_CERTIFICATE: &str = "invalid peer certificate";
 
 fn with_certificate_hint(error: String) -> String {
     match error.contains(INVALID_CERTIFICATE) {

@@ -1,7 +1,7 @@
 //! AWS Signature Version 4, for `s3+http://ACCESS_KEY:SECRET_KEY@HOST:PORT?region=REGION`.
 
+use jiff::Timestamp;
 use percent_encoding::utf8_percent_encode;
-use perjury_results::Timestamp;
 use reqwest::{Method, Url};
 
 use crate::protocol::Headers;

@@ -12,54 +12,13 @@
 //! contains the real one.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use crate::layout::Layout;
 use crate::protocol::{Exchange, json};
-
-/// The first line to a driver.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Hello {
-    /// The protocol's version.
-    pub hello: u32,
-    /// For each node, the address of each port as clients reach it.
-    pub nodes: BTreeMap<String, BTreeMap<String, String>>,
-    /// The clients' workload.
-    pub workload: String,
-    /// The configuration of the built-in driver.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "description")]
-    pub system_file: Option<Box<DriverConfig>>,
-}
-
-/// The configuration of the built-in driver.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct DriverConfig {
-    /// The system file's path, as it was given.
-    pub file: String,
-    /// The base of relative paths.
-    pub folder: PathBuf,
-    /// The text of the system file.
-    pub text: String,
-    /// Its settings.
-    pub settings: BTreeMap<String, String>,
-    /// The processes and their addresses.
-    pub layout: Layout,
-}
-
-/// A driver's response to [`Hello`].
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Welcome {
-    /// The protocol's version.
-    pub hello: u32,
-    /// The operations that it supports.
-    pub ops: Vec<String>,
-}
 
 /// A request to the built-in driver: run the line of the client `setup` in `key`.
 pub const SETUP: &str = "setup";
@@ -148,7 +107,7 @@ pub const CONNECTION_REFUSED: &str = "connection-refused";
 pub const NO_LEADER: &str = "no-leader";
 
 /// Whether an error means that the request never reached a node.
-pub(crate) fn is_unsent(error: &str) -> bool {
+pub fn is_unsent(error: &str) -> bool {
     [CONNECTION_REFUSED, NO_LEADER].contains(&error)
 }
 

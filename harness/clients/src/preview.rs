@@ -8,10 +8,7 @@ use perjury_system_file::padding::SIZE_VARIABLE;
 use perjury_system_file::{ABORT, PAUSE_MS, RequestTemplate, SystemFile};
 
 /// The equivalent requests of an operation.
-pub(crate) fn requests<'a>(
-    system_file: &'a SystemFile,
-    f: &str,
-) -> impl Iterator<Item = &'a RequestTemplate> {
+pub fn requests<'a>(system_file: &'a SystemFile, f: &str) -> impl Iterator<Item = &'a RequestTemplate> {
     system_file
         .clients
         .operations
@@ -40,7 +37,11 @@ pub(super) fn sends_bare_value(system_file: &SystemFile, read: &str) -> bool {
     })
 }
 
-pub(crate) fn render(
+/// Renders a request and its headers with these arguments, and padding up to `size`.
+///
+/// # Errors
+/// If a template cannot be rendered.
+pub fn render(
     system_file: &SystemFile,
     request: &RequestTemplate,
     arguments: &Json,

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::time::{Duration, Instant};
 
-use perjury_results::Timestamp;
+use jiff::Timestamp;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING};
 use reqwest::{Certificate, Client, ClientBuilder, Method, StatusCode, Url, retry};
 use tokio::runtime::{Builder, Runtime};
