@@ -392,11 +392,13 @@ fn write_system(
 fn write_coverage(out: &mut String, verdict: &VerdictRecord, paint: Styler) -> std::fmt::Result {
     let said = headline::missing_is_above(verdict);
     for missing in verdict.coverage.missing.iter().skip(usize::from(said)) {
+        // Further lines may have something to copy into a file.
+        let lines = Vec::from_iter(missing.lines().take(10).map(|line| words::sanitize(line, 2_000)));
         writeln!(
             out,
             "  {} {}",
             paint.verdict(Verdict::Unknown, "? coverage:"),
-            words::sanitize(missing, 1_000)
+            lines.join("\n      ")
         )?;
     }
     Ok(())

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::{History, Outcome, Value};
 use perjury_nemesis::Node;
+use perjury_verdict::responses::Responses;
 use perjury_verdict::{ClusterView, FaultRecord, Notice, Phase, VerdictRecord};
 use perjury_workloads::CrashStateCounts;
 
@@ -25,6 +26,8 @@ pub struct Evidence {
     pub verdict: Option<VerdictRecord>,
     /// The client history.
     pub history: History,
+    /// The forms of the responses to its operations, if it has a violation.
+    pub responses: Responses,
     /// Why the history could be read only in part, if so.
     pub history_problem: Option<String>,
     /// The faults, with their times and effects.

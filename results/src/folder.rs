@@ -183,7 +183,15 @@ impl RunFolder {
             Err(error) if error.is_not_found() => told,
             Err(error) => return Err(error),
         };
+        let has_violation = test.system_file.is_some()
+            && verdict
+                .as_ref()
+                .is_some_and(|verdict| verdict.violation().is_some());
+        let observations = has_violation
+            .then(|| self.observations().ok().flatten())
+            .flatten();
         Ok(Evidence {
+            responses: observations.map(|seen| seen.responses).unwrap_or_default(),
             test,
             verdict,
             history,

@@ -19,6 +19,9 @@ pub struct Checked {
     pub details: Vec<Detail>,
     /// What the checks lacked for a valid verdict.
     pub gaps: Vec<Gap>,
+    /// The properties that are violated only if responses of an unusual form mean what they seem to.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unusual_responses: Vec<String>,
 }
 
 /// The description of one anomaly.
@@ -40,6 +43,7 @@ impl Checked {
         self.anomalies.extend(more.anomalies);
         self.details.extend(more.details);
         self.gaps.extend(more.gaps);
+        self.unusual_responses.extend(more.unusual_responses);
     }
 }
 

@@ -92,7 +92,8 @@ pub fn decide(run: &Observations, mut checked: Checked) -> Summary {
     summary.add_harness_errors(run);
     summary.add_failures(run);
     for finding in checked.findings {
-        summary.add_finding(run, finding, &checked.anomalies);
+        let is_unusual = checked.unusual_responses.contains(&finding.property);
+        summary.add_finding(run, finding, &checked.anomalies, is_unusual);
     }
     for incident in &run.incidents {
         summary.add_incident(run, incident);
@@ -199,10 +200,21 @@ impl SummaryFields {
         }
     }
 
-    fn add_finding(&mut self, run: &Observations, finding: Finding, all_anomalies: &[Anomaly]) {
+    fn add_finding(
+        &mut self,
+        run: &Observations,
+        finding: Finding,
+        all_anomalies: &[Anomaly],
+        has_unusual_responses: bool,
+    ) {
         let anomalies = anomalies_of([&finding], all_anomalies);
         let class = (finding.verdict == Verdict::Invalid).then(|| Class::of_finding(&finding, &anomalies));
-        let Some((rule, excused)) = class.and_then(|class| excuse(&Suspect::new(run, class))) else {
+        let Some((rule, excused)) = class.and_then(|class| {
+            excuse(&Suspect {
+                has_unusual_responses,
+                ..Suspect::new(run, class)
+            })
+        }) else {
             self.anomalies.extend(anomalies);
             return self.findings.push(finding);
         };

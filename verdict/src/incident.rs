@@ -164,4 +164,5 @@ pub enum DoubtKind {
     IncompleteImage,
     DoubtfulImage,
     NotRepeated,
+    ExpiredLogin,
 }

@@ -24,6 +24,7 @@ mod record;
 pub mod regression;
 pub mod requests;
 mod requirements;
+pub mod responses;
 mod rules;
 mod suspect;
 mod traces;

@@ -18,6 +18,7 @@ use crate::notice::Phase;
 use crate::output::NodeOutput;
 use crate::record::SystemFailure;
 use crate::requests::Requests;
+use crate::responses::Responses;
 use crate::traces::{Election, MutantSeen, ViolationRecord};
 
 /// What a run observed. Nothing in it is excused or left out; [`decide`](crate::decide) says what it proves. The default is that
@@ -52,6 +53,9 @@ pub struct Observations {
     pub requests: Requests,
     /// The responses that could not be interpreted, by function.
     pub unreadable: BTreeMap<String, UnreadableResponses>,
+    /// The forms of the responses to the built-in clients.
+    #[serde(default, skip_serializing_if = "Responses::is_empty")]
+    pub responses: Responses,
     /// Each node's recovery time; empty if the test did not reach that phase.
     pub recovery: Vec<Recovery>,
     /// The nodes that were not ready when the time to recover was up.

@@ -185,7 +185,7 @@ static INCIDENT_EXCUSES: [Excuse; 9] = [
 ];
 
 /// The rules for all other failures. The first that applies is used.
-static EXCUSES: [Excuse; 28] = [
+static EXCUSES: [Excuse; 30] = [
     Excuse {
         kind: ExcuseKind::SafetyOnly,
         covers: &[NotReady, Probe, FinalReads, LastWrite],
@@ -221,6 +221,18 @@ static EXCUSES: [Excuse; 28] = [
         when: "A node could not start on an image for a reason that a reboot removes, such as a port or a process id that is in use.",
         effect: Effect::RecordedHarnessError,
         applies: |it| it.doubt(DoubtKind::NeedsReboot),
+    },
+    Excuse {
+        kind: ExcuseKind::UnusualResponses,
+        covers: &[Anomaly, Divergence],
+        when: "The violation vanishes if the operations with [unusual responses](protocols.md#unusual-responses) are indeterminate.",
+        effect: Effect::Gap(GapKind::UnreadableResponses),
+        applies: |it| {
+            reason(
+                it.has_unusual_responses,
+                "the system file does not say what an unusual response means",
+            )
+        },
     },
     Excuse {
         kind: ExcuseKind::SharedSlots,
@@ -322,6 +334,17 @@ static EXCUSES: [Excuse; 28] = [
         applies: |it| {
             let is_unreadable = it.attempts.iter().any(|one| one.ending == Ending::Unreadable);
             reason(is_unreadable, "a response could not be interpreted")
+        },
+    },
+    Excuse {
+        kind: ExcuseKind::ExpiredLogin,
+        covers: &[NotReady, Probe, FinalReads, LastWrite, Degraded, Outage],
+        when: "Requests use `from_setup`, and a node has denied them, or rejected all of them since a restart, without a server error.",
+        effect: NOT_SHOWN,
+        applies: |it| {
+            let mut attempts = it.own_attempts();
+            it.doubt(DoubtKind::ExpiredLogin)
+                .filter(|_| attempts.all(|one| one.has_response() && !one.is_server_error()))
         },
     },
     Excuse {

@@ -75,6 +75,8 @@ pub(crate) struct Suspect<'a> {
     pub node: Option<Node>,
     /// The requests that failed while the deadline ran, at all nodes.
     pub attempts: Vec<&'a Exchange>,
+    /// Whether it is a violation that rests on responses of an unusual form.
+    pub has_unusual_responses: bool,
 }
 
 impl<'a> Suspect<'a> {
@@ -86,6 +88,7 @@ impl<'a> Suspect<'a> {
             incident: None,
             node: None,
             attempts: Vec::new(),
+            has_unusual_responses: false,
         }
     }
 
@@ -126,12 +129,10 @@ impl<'a> Suspect<'a> {
             attempts.retain(|one| one.f.as_ref() == Some(f) && node.is_none_or(|node| node == one.node));
         }
         Suspect {
-            run,
-            class,
             failure: Some(failure),
-            incident: None,
             node,
             attempts,
+            ..Suspect::new(run, class)
         }
     }
 

@@ -21,8 +21,6 @@ pub enum Kind {
     Release,
     /// Any other operation with a result.
     Call,
-    /// Prepares the system before the workload starts.
-    Setup,
 }
 
 impl Kind {

@@ -1,4 +1,4 @@
-//! Sends the requests that a system file defines for an operation. [`super::meaning`] classifies each response.
+//! Sends the requests that a system file defines for an operation. [`super::meaning`] interprets each response.
 
 use std::borrow::Cow;
 use std::time::{Duration, Instant, SystemTime};
@@ -11,15 +11,17 @@ use perjury_workloads::operations;
 use serde_json::Value as Json;
 
 use super::meaning::{
-    MAX_QUOTED_CHARS, Outcome, Rules, answer_context, history_result, is_read, normalize, with_reads,
+    Decision, Forms, MAX_QUOTED_CHARS, Outcome, Rules, Sample, answer_context, history_result, is_read,
+    normalize, with_reads,
 };
-use super::message::{NO_LEADER, PRECONDITION, RawExchange, Request, Response};
+use super::message::{Details, NO_LEADER, PRECONDITION, RawExchange, Request, Response};
 use super::preview::sends_bare_value;
+use crate::protocol::secrets::Secrets;
 use crate::protocol::text::recognize;
-use crate::protocol::{Connection, Destination, Exchange, Reply, json, zookeeper};
+use crate::protocol::{Connection, Destination, Exchange, Reply, StatusKind, grpc, http, zookeeper};
 use perjury_system_file::padding;
 use perjury_system_file::syntax::is_http;
-use perjury_system_file::{ABORT, PAUSE_MS, RequestTemplate, SystemFile};
+use perjury_system_file::{ABORT, PAUSE_MS, PROCESS, RequestTemplate, SEQUENCE, SystemFile};
 
 /// The error of a transaction that `--aborts` rolled back.
 const ROLLED_BACK: &str = "rolled back on purpose";
@@ -34,30 +36,43 @@ pub struct TemplateClient<'a> {
     pub to: &'a Destination,
     /// Whether to return the raw requests and responses.
     pub raw: bool,
+    /// The forms of the responses so far.
+    pub forms: &'a Forms,
+    /// The credentials, which no form may have.
+    pub secrets: &'a Secrets,
+}
+
+/// The requests of one operation.
+#[derive(Default)]
+struct Transcript {
+    raws: Vec<RawExchange>,
+    /// What is known of the last response.
+    details: Option<Details>,
 }
 
 impl TemplateClient<'_> {
     /// Performs an operation.
     pub fn carry_out(&self, request: &Request, connection: &mut dyn Connection) -> Response {
-        let (mut raws, began) = (Vec::new(), SystemTime::now());
+        let (mut log, began) = (Transcript::default(), SystemTime::now());
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
         let operation = self.system_file.clients.operations.get(&request.f);
         let variant = operation.map(|first| first.variants().nth(request.delivery.variant).unwrap_or(first));
         connection.set_pause(Duration::from_millis(request.delivery.pause_ms.into()));
         let outcome = match variant {
             Some(action) if operations::find(&request.f).is_none_or(|row| !row.is_single_request) => {
-                self.run_sequence(request, action, connection, deadline, &mut raws)
+                self.run_sequence(request, action, connection, deadline, &mut log)
             }
             Some(action) if action.uses("version") => {
-                self.run_versioned(request, action, connection, deadline, &mut raws)
+                self.run_versioned(request, action, connection, deadline, &mut log)
             }
             Some(action) => {
                 let (outcome, _) =
-                    self.request_once(request, action, &Json::Null, connection, deadline, &mut raws);
+                    self.request_once(request, action, &Json::Null, connection, deadline, &mut log);
                 outcome
             }
             None => Outcome::Failed(format!("the system file does not define `{}`", request.f)),
         };
+        let Transcript { raws, details } = log;
         let failed = raws.last().filter(|_| !matches!(outcome, Outcome::Ok(_)));
         let contact = failed.map(|raw| raw.got.contact(connection.last_contact()));
         Response {
@@ -70,6 +85,7 @@ impl TemplateClient<'_> {
                 .iter()
                 .any(|raw| matches!(&raw.got, Exchange::Answered(reply) if reply.unframed))
                 .then_some(began),
+            details,
             raw: if self.raw { raws } else { Vec::new() },
             ..outcome.into_response()
         }
@@ -82,15 +98,13 @@ impl TemplateClient<'_> {
         action: &RequestTemplate,
         connection: &mut dyn Connection,
         deadline: Instant,
-        raws: &mut Vec<RawExchange>,
+        log: &mut Transcript,
     ) -> Outcome {
         let (steps, to) = match self.render(request, action, &Json::Null) {
             Ok((text, to)) => (split_requests(&text), to),
             Err(why) => return Outcome::Failed(why),
         };
-        let rules = Rules::new(self.system_file, &request.f)
-            .for_variant(action)
-            .for_key(&request.key);
+        let rules = Rules::of_operation(self.system_file, &request.f, &request.key, Some(action));
         let mut outcome = Outcome::Ok(Json::Null);
         for (index, sent) in steps.iter().enumerate() {
             let is_last = index + 1 == steps.len();
@@ -100,12 +114,13 @@ impl TemplateClient<'_> {
                 None => connection.exchange(&to, sent, left),
             };
             let got = recognize(action.response.as_ref(), got);
-            outcome = match &got {
-                _ if !is_last => rules.for_earlier_request().classify(&got),
-                Exchange::Answered(reply) if request.f == WATCH => classify_stream(&rules, reply),
-                _ => rules.classify(&got),
+            let rules = if is_last {
+                rules
+            } else {
+                rules.for_earlier_request()
             };
-            raws.push(RawExchange {
+            outcome = self.interpret(rules, request, action, &got, log);
+            log.raws.push(RawExchange {
                 sent: with_headers(sent.clone(), action, &to),
                 got,
             });
@@ -129,7 +144,7 @@ impl TemplateClient<'_> {
         action: &RequestTemplate,
         connection: &mut dyn Connection,
         deadline: Instant,
-        raws: &mut Vec<RawExchange>,
+        log: &mut Transcript,
     ) -> Outcome {
         let (Some(read), Some(version)) = (
             self.system_file.clients.operations.get("read"),
@@ -144,7 +159,7 @@ impl TemplateClient<'_> {
             ..request.clone()
         };
         loop {
-            let (outcome, reply) = self.request_once(&reading, read, &Json::Null, connection, deadline, raws);
+            let (outcome, reply) = self.request_once(&reading, read, &Json::Null, connection, deadline, log);
             let value = match outcome {
                 Outcome::Ok(value) => value,
                 Outcome::Failed(why) => return Outcome::Failed(why),
@@ -164,7 +179,7 @@ impl TemplateClient<'_> {
                 Some(Err(why)) => return no_version(why),
                 None => Json::Null,
             };
-            let (outcome, reply) = self.request_once(request, action, &version, connection, deadline, raws);
+            let (outcome, reply) = self.request_once(request, action, &version, connection, deadline, log);
             // Only a conflict is retried. After any other failure, such as one that `fail` wrongly claims, the next read could
             // see this operation's own write and take it for a failed comparison.
             let conflict = match &outcome {
@@ -173,7 +188,7 @@ impl TemplateClient<'_> {
                 {
                     true
                 }
-                _ => reply.is_some_and(|reply| reply.status == 412),
+                _ => reply.is_some_and(|reply| reply.kind == StatusKind::PreconditionFailed),
             };
             if !conflict {
                 return outcome;
@@ -233,6 +248,12 @@ impl TemplateClient<'_> {
         if let Some(request_id) = &request.request_id {
             context = context! { request_id => request_id.as_str(), ..context };
         }
+        if let Some((process, sequence)) = request.session {
+            let taken = [(PROCESS, process), (SEQUENCE, sequence)]
+                .into_iter()
+                .filter(|(name, _)| self.system_file.takes_argument(action, name));
+            context = context! { ..Value::from_pairs(taken), ..context };
+        }
         let size = Value::from_pairs([(padding::SIZE_VARIABLE, request.delivery.value_size)]);
         let context = context! { ..size, ..context };
         let explain = |why| match request.leader.is_none() && action.uses("leader") {
@@ -254,51 +275,85 @@ impl TemplateClient<'_> {
         version: &Json,
         connection: &mut dyn Connection,
         deadline: Instant,
-        raws: &mut Vec<RawExchange>,
+        log: &mut Transcript,
     ) -> (Outcome, Option<Reply>) {
         let (text, to) = match self.render(request, action, version) {
             Ok(rendered) => rendered,
             Err(why) => return (Outcome::Failed(why), None),
         };
         let left = deadline.saturating_duration_since(Instant::now());
-        let exchange = recognize(action.response.as_ref(), connection.exchange(&to, &text, left));
-        raws.push(RawExchange {
+        let mut exchange = recognize(action.response.as_ref(), connection.exchange(&to, &text, left));
+        log.raws.push(RawExchange {
             sent: with_headers(text, action, &to),
             got: exchange.clone(),
         });
         let f = request.f.as_str();
-        let rules = Rules::new(self.system_file, f)
-            .for_variant(action)
-            .for_key(&request.key);
+        let rules = Rules::of_operation(self.system_file, f, &request.key, Some(action));
         if request.delivery.aborts {
-            return match rules.for_earlier_request().classify(&exchange) {
+            return match rules.for_earlier_request().interpret(&exchange).outcome {
                 Outcome::Ok(_) => (Outcome::Failed(ROLLED_BACK.to_owned()), None),
                 other => (other, None),
             };
         }
-        let Exchange::Answered(mut reply) = exchange else {
-            return (rules.classify(&exchange), None);
+        if let Exchange::Answered(reply) = &mut exchange {
+            if f == "txn"
+                && action.meaning.is_none()
+                && let Err(why) = select_reads(&request.value, reply)
+            {
+                return (Outcome::Unreadable(why), None);
+            }
+            // The expression of a plain write is about the last command, even if that is `WAIT`.
+            if let Some(count) = reply
+                .waited
+                .take()
+                .filter(|_| !matches!(f, "read" | "members" | "txn" | "cas"))
+            {
+                (reply.text, reply.json) = (count.to_string(), count);
+            }
+        }
+        let outcome = self.interpret(rules, request, action, &exchange, log);
+        let Exchange::Answered(reply) = exchange else {
+            return (outcome, None);
         };
-        if f == "txn"
-            && action.meaning.is_none()
-            && let Err(why) = select_reads(&request.value, &mut reply)
-        {
-            return (Outcome::Unreadable(why), None);
-        }
-        // The expression of a plain write is about the last command, even if that is `WAIT`.
-        if let Some(count) = reply
-            .waited
-            .take()
-            .filter(|_| !matches!(f, "read" | "members" | "txn" | "cas"))
-        {
-            (reply.text, reply.json) = (count.to_string(), count);
-        }
-        let outcome = match (rules.classify_reply(&reply), f) {
+        let outcome = match (outcome, f) {
             (Outcome::Ok(value), "read" | "members") => Outcome::Ok(normalize(value)),
             (Outcome::Ok(result), "txn") => complete_transaction(&request.value, normalize(result), &reply),
             (other, _) => other,
         };
         (without_padding(self.system_file, outcome, request), Some(reply))
+    }
+
+    /// The outcome of one request. Also records the form of its response.
+    fn interpret(
+        &self,
+        rules: Rules<'_>,
+        request: &Request,
+        action: &RequestTemplate,
+        exchange: &Exchange,
+        log: &mut Transcript,
+    ) -> Outcome {
+        log.details = None;
+        let Exchange::Answered(reply) = exchange else {
+            return rules.interpret(exchange).outcome;
+        };
+        let decision = match messages_of(&request.f, reply) {
+            Some(messages) => interpret_stream(&rules, &request.f, messages),
+            None => rules.interpret(exchange),
+        };
+        let sample = Sample {
+            rules,
+            variant: request.delivery.variant,
+            pattern: action.response.as_ref(),
+            reply,
+            decision: &decision,
+        };
+        let (form, new_form) = self.forms.record(&sample, self.secrets).unzip();
+        log.details = Some(Details {
+            form,
+            new_form: new_form.flatten().map(Box::new),
+            is_denied: reply.kind == StatusKind::Denied,
+        });
+        decision.outcome
     }
 }
 
@@ -368,12 +423,18 @@ fn select_reads(steps: &Json, reply: &mut Reply) -> Result<(), String> {
     Ok(())
 }
 
-/// A watch's response is one JSON document, or a stream with one on each line. The events before an error count.
-fn classify_stream(rules: &Rules<'_>, reply: &Reply) -> Outcome {
-    if !reply.json.is_null() || reply.error.is_some() || reply.status == 0 || reply.status == 204 {
-        return rules.classify_reply(reply);
+/// The messages of a response that is a stream. A watch over HTTP may have one JSON document on each line.
+fn messages_of(f: &str, reply: &Reply) -> Option<Vec<Reply>> {
+    if let Some(messages) = &reply.messages {
+        let message = |json: &Json| Reply {
+            headers: reply.headers.clone(),
+            ..grpc::message_reply(json.clone())
+        };
+        return Some(messages.iter().map(message).collect());
     }
-    let mut events = Vec::new();
+    if f != WATCH || !reply.json.is_null() || reply.error.is_some() || matches!(reply.status, 0 | 204) {
+        return None;
+    }
     // Server-sent events have other fields besides their data.
     let is_field = |line: &str| {
         ["event:", "id:", "retry:", ":"]
@@ -385,25 +446,35 @@ fn classify_stream(rules: &Rules<'_>, reply: &Reply) -> Outcome {
         .lines()
         .filter(|line| !is_field(line))
         .map(|line| line.strip_prefix("data:").unwrap_or(line).trim());
-    let head = Reply {
-        status: reply.status,
+    let message = |line: &str| Reply {
         headers: reply.headers.clone(),
-        ..Reply::default()
+        ..http::reply(reply.status as u16, line.to_owned())
     };
-    for line in lines.filter(|line| !line.is_empty()) {
-        let message = Reply {
-            text: line.to_owned(),
-            json: json::parse(line).unwrap_or_default(),
-            ..head.clone()
-        };
-        match rules.classify_reply(&message) {
-            Outcome::Ok(Json::Array(more)) => events.extend(more),
+    Some(lines.filter(|line| !line.is_empty()).map(message).collect())
+}
+
+/// Interprets each message, and joins the results. Only a watch keeps those before an error.
+fn interpret_stream(rules: &Rules<'_>, f: &str, messages: Vec<Reply>) -> Decision {
+    let (mut results, mut rule) = (Vec::new(), "empty");
+    for message in messages {
+        let decision = rules.interpret(&Exchange::Answered(message));
+        match decision.outcome {
+            Outcome::Ok(Json::Array(more)) => results.extend(more),
             Outcome::Ok(Json::Null) => {}
-            other if events.is_empty() => return other,
-            _ => break,
+            Outcome::Ok(one) if f != WATCH => results.extend(Some(one).filter(|one| *one != "")),
+            _ if f == WATCH && !results.is_empty() => break,
+            _ => return decision,
         }
+        rule = decision.rule;
     }
-    Outcome::Ok(events.into())
+    let result = match f {
+        "read" | "dequeue" if results.len() == 1 => results.remove(0),
+        _ => results.into(),
+    };
+    Decision {
+        outcome: Outcome::Ok(result),
+        rule,
+    }
 }
 
 /// Splits a rendered template into its HTTP requests.

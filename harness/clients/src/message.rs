@@ -11,16 +11,18 @@
 //! An operation starts when its request line is written and ends when its response is read, so the recorded interval always
 //! contains the real one.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
+use perjury_verdict::responses::Form;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use crate::protocol::{Exchange, json};
+use crate::protocol::{Exchange, Reply, json};
 
-/// A request to the built-in driver: run the line of the client `setup` in `key`.
+/// A request to the built-in driver: send the line of a script in `key` through the clients' protocol.
 pub const SETUP: &str = "setup";
 
 /// A request to the user's driver: whether `node` is the leader, or which node is.
@@ -71,6 +73,9 @@ pub struct Request {
     /// The values of `from_setup`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub setup: BTreeMap<String, String>,
+    /// The values of `process` and `sequence`. Set only for the built-in driver.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session: Option<(u64, u64)>,
     /// How to send it. Set only for the built-in driver.
     #[serde(default, skip_serializing_if = "Delivery::is_default")]
     pub delivery: Delivery,
@@ -144,9 +149,55 @@ pub struct Response {
     /// From the built-in driver: when the operation began, if an HTTP body ended only with its connection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unframed_since: Option<SystemTime>,
+    /// From the built-in driver: what it knows of the response.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "perjury_details")]
+    pub details: Option<Details>,
     /// The raw exchange, if it was requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub raw: Vec<RawExchange>,
+}
+
+impl Response {
+    /// The response to a request outside the history, which has yet to be interpreted.
+    pub fn of_exchange(sent: String, got: Exchange) -> Self {
+        Response {
+            ok: true,
+            raw: vec![RawExchange { sent, got }],
+            ..Response::default()
+        }
+    }
+
+    /// What became of such a request.
+    pub fn exchange(&self) -> Cow<'_, Exchange> {
+        match (self.raw.last(), &self.fail) {
+            (Some(raw), _) => Cow::Borrowed(&raw.got),
+            (None, Some(why)) => Cow::Owned(Exchange::NotDone(why.clone())),
+            (None, None) => Cow::Owned(Exchange::Unknown(self.info.clone().unwrap_or_default())),
+        }
+    }
+
+    /// Its response, if it got one.
+    pub fn reply(&self) -> Option<&Reply> {
+        match &self.raw.last()?.got {
+            Exchange::Answered(reply) => Some(reply),
+            _ => None,
+        }
+    }
+}
+
+/// The last response to an operation.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Details {
+    /// The number of its form.
+    pub form: Option<u16>,
+    /// That form, if it is new.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub new_form: Option<Box<Form>>,
+    /// Whether the node did not accept the login.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_denied: bool,
 }
 
 /// A [`Response`] as a driver wrote it.
@@ -170,6 +221,7 @@ struct ResponseLine {
     temporary: Value,
     node: Option<String>,
     unframed_since: Option<SystemTime>,
+    perjury_details: Option<Details>,
     #[serde(default)]
     raw: Vec<RawExchange>,
 }
@@ -186,6 +238,7 @@ impl TryFrom<ResponseLine> for Response {
             temporary: line.temporary == true,
             node: line.node,
             unframed_since: line.unframed_since,
+            details: line.perjury_details,
             raw: line.raw,
             ..Response::default()
         };

@@ -47,7 +47,7 @@ pub fn render(
     arguments: &Json,
     size: u32,
 ) -> Result<Vec<String>, String> {
-    let rest = json!({"key": "k1", "name": "n1", "index": 1, "all": [{}], ABORT: false, PAUSE_MS: 0, SIZE_VARIABLE: size});
+    let rest = json!({"key": "k1", "name": "n1", "index": 1, "process": 1, "sequence": 1, "all": [{}], ABORT: false, PAUSE_MS: 0, SIZE_VARIABLE: size});
     let context = context! { ..Value::from(Serde(arguments)), ..system_file.settings_context(), ..Value::from(Serde(&rest)) };
     request
         .templates()

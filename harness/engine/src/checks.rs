@@ -8,6 +8,8 @@ use perjury_checker::quorum::{self, Promise};
 use perjury_checker::{History, Options as CheckOptions, Verdict};
 use perjury_results::TestRecord;
 use perjury_runner::Runner;
+use perjury_verdict::Checked;
+use perjury_verdict::responses::Responses;
 use perjury_workloads::{Workload, prefix};
 
 use crate::environment::Environment;
@@ -39,19 +41,37 @@ pub fn check(
     history: &History,
     options: &CheckOptions,
 ) -> Result<Vec<Classified>> {
+    Ok(checker(environment, record, options)?(history))
+}
+
+/// The same for a history whose responses are known, which a violation may rest on.
+///
+/// # Errors
+/// As for [`check`].
+pub fn check_run(
+    environment: &dyn Environment,
+    record: &TestRecord,
+    history: &History,
+    responses: &Responses,
+    options: &CheckOptions,
+) -> Result<Checked> {
+    Ok(responses.check(history, &checker(environment, record, options)?))
+}
+
+fn checker(
+    environment: &dyn Environment,
+    record: &TestRecord,
+    options: &CheckOptions,
+) -> Result<impl Fn(&History) -> Vec<Classified>> {
     let workload = workload_of(environment, record)?;
     let declared = record.expected.map(|_| environment.promise(record));
-    let mut findings = check_workload(&*workload, history, options, declared);
-    if findings.iter().any(|finding| finding.verdict == Verdict::Invalid) {
-        findings.splice(
-            ..0,
-            environment
-                .explain(record, history)
-                .into_iter()
-                .map(Classified::from),
-        );
-    }
-    Ok(findings)
+    Ok(move |history: &History| {
+        let mut findings = check_workload(&*workload, history, options, declared);
+        if findings.iter().any(|finding| finding.verdict == Verdict::Invalid) {
+            findings.splice(..0, environment.explain(record, history).map(Classified::from));
+        }
+        findings
+    })
 }
 
 /// The findings of a workload. `declared` is the system's own guarantee, if the workload checks another.

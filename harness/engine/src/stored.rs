@@ -53,11 +53,11 @@ impl Decision {
         // A simulated run may have a workload that its record does not describe in full.
         let checked =
             if record.environment != "sim" || record.expected.is_some() || record.isolation.is_some() {
-                checks::check(environment, record, &run.history, &check)?
+                checks::check_run(environment, record, &run.history, &run.responses, &check)?
             } else {
-                run.check(&check)
+                run.check(&check).into()
             };
-        Ok(Self::of(record, run, checked.into(), began.elapsed()))
+        Ok(Self::of(record, run, checked, began.elapsed()))
     }
 
     /// The verdict after the run's observations have changed, but not its history.

@@ -4,12 +4,10 @@
 use std::collections::HashMap;
 
 use perjury_checker::words::{error_suffix, sanitize};
-use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value, Verdict, Witness};
+use perjury_checker::{Finding, History, Operation, Outcome, Verdict, Witness};
+use perjury_verdict::responses::{Entry, read_by, written_by};
 
 const MAX_WITNESSES: usize = 10;
-
-/// A key and one of its values.
-type Entry<'h> = (Option<&'h Key>, &'h Value);
 
 /// The finding about such writes, if there are any. `file` is the system file.
 pub fn find(history: &History, file: &str) -> Option<Finding> {
@@ -69,44 +67,6 @@ fn witness(((key, value), write, read): (Entry<'_>, &Operation, &Operation)) -> 
         culprit: Some(read.id),
         ..Witness::from_story(story)
     }
-}
-
-/// The steps of a transaction that are called one of `names`.
-fn steps<'h>(transaction: &'h Value, names: &[&str]) -> Vec<Entry<'h>> {
-    let step = |step: &'h Value| match elements(step) {
-        [Value::Text(name), Value::Text(key), value] if names.contains(&&**name) => Some((Some(key), value)),
-        _ => None,
-    };
-    elements(transaction).iter().filter_map(step).collect()
-}
-
-fn elements(value: &Value) -> &[Value] {
-    match value {
-        Value::List(elements) => elements,
-        value => std::slice::from_ref(value),
-    }
-}
-
-/// Increments and deletes are left out: a read does not identify which of them it saw.
-fn written_by(write: &Operation) -> Vec<Entry<'_>> {
-    let key = write.key.as_ref();
-    match (&write.f, &write.argument) {
-        (Function::Txn, transaction) => steps(transaction, &["w", "append"]),
-        (Function::Cas, pair) => Vec::from_iter(elements(pair).get(1).map(|new| (key, new))),
-        (Function::Write | Function::Append | Function::Add, value) => vec![(key, value)],
-        _ => Vec::new(),
-    }
-}
-
-fn read_by(read: &Operation) -> impl Iterator<Item = Entry<'_>> {
-    let results = match read.f {
-        Function::Txn => steps(&read.completion.value, &["r"]),
-        Function::Read => vec![(read.key.as_ref(), &read.completion.value)],
-        _ => Vec::new(),
-    };
-    results
-        .into_iter()
-        .flat_map(|(key, value)| elements(value).iter().map(move |element| (key, element)))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::layout::{Layout, launch};
-use perjury_system_file::{LocatedTemplate, Problem, SystemFile, is_request, protect, split_command};
+use perjury_system_file::{LocatedTemplate, Problem, SystemFile, protect, split_command};
 
 /// Stands for the data directory, which does not exist yet.
 const DATA: &str = "/perjury-data";
@@ -82,7 +82,8 @@ pub fn missing_in_script(system_file: &SystemFile, line: &LocatedTemplate) -> Op
         None => source,
     };
     let words = split_command(literal).ok()?;
-    let program = program_of(&words).filter(|_| !system_file.is_remote() && !is_request(line))?;
+    let program =
+        program_of(&words).filter(|_| !system_file.is_remote() && !line.template.line().is_request())?;
     let may_be_created = program.contains('/') && system_file.groups.iter().any(|group| group.init.is_some());
     let mut launches = system_file.groups.iter().map(|group| &group.launch);
     if launches.any(|launch| launch.env.contains_key("PATH") || launch.cwd.is_some() && program.contains('/'))

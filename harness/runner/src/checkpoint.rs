@@ -6,6 +6,7 @@ use std::ops::Range;
 use perjury_checker::{Event, EventKind, History, Process};
 use perjury_nemesis::Node;
 use perjury_verdict::requests::Requests;
+use perjury_verdict::responses::Responses;
 use perjury_verdict::{FaultEffect, FaultRecord};
 use perjury_workloads::Call;
 use serde::{Deserialize, Serialize};
@@ -28,6 +29,9 @@ pub struct Checkpoint {
     pub(crate) readers: BTreeSet<Node>,
     /// The number of requests in the whole run. Their ids must not repeat, because a driver may use them as idempotency keys.
     pub(crate) attempts: u64,
+    /// The forms of the responses in the whole run.
+    #[serde(default, skip_serializing_if = "Responses::is_empty")]
+    pub(crate) responses: Responses,
 }
 
 /// What a workload has generated. Generating the same calls again gives a new workload the same state.
@@ -60,7 +64,13 @@ pub(crate) struct CheckpointSource {
 }
 
 impl CheckpointSource {
-    pub(crate) fn cut(&self, history: &History, faults: &[FaultRecord], at_ns: u64) -> Checkpoint {
+    pub(crate) fn cut(
+        &self,
+        history: &History,
+        faults: &[FaultRecord],
+        responses: &Responses,
+        at_ns: u64,
+    ) -> Checkpoint {
         let mut events = history.clone().into_events();
         events.truncate(events.partition_point(|event| event.time < at_ns));
         let begun = events.iter().filter(|event| begins_fault(event)).count();
@@ -68,6 +78,8 @@ impl CheckpointSource {
         let mut calls = self.calls.clone();
         calls.generated.retain(|call| call.before < events.len() as u64);
         Checkpoint {
+            responses: responses
+                .truncated(history.operations.partition_point(|one| one.invoked.time < at_ns)),
             at_ns,
             events,
             faults: faults.take(begun).map(|record| fault_at(record, at_ns)).collect(),

@@ -60,7 +60,8 @@ impl FinishedTest {
 
     /// The test with the events before one of those instants.
     pub fn checkpoint_at(&self, at_ns: u64) -> Checkpoint {
-        self.checkpoints.cut(&self.history, &self.faults, at_ns)
+        self.checkpoints
+            .cut(&self.history, &self.faults, &self.responses, at_ns)
     }
 
     /// Whether another process can rebuild the workload's state from a checkpoint.

@@ -81,6 +81,8 @@ pub struct Receipt {
     pub is_unreadable: bool,
     /// Which of the operation's equivalent requests was sent.
     pub variant: usize,
+    /// The number of the response's form.
+    pub form: Option<u16>,
 }
 
 /// An input of the runner.

@@ -33,9 +33,10 @@ pub(crate) fn find(
         may_check.then(|| checks::check(&environment, test, history, &options).ok())?
     };
     let properties = masked_properties(verdict, is_known);
+    let certain = evidence.responses.without_unusual(&evidence.history);
     check_past(
         &test.workload,
-        &evidence.history,
+        certain.as_ref().unwrap_or(&evidence.history),
         &properties,
         &verdict.anomalies,
         &check,

@@ -29,7 +29,7 @@ pub fn check(system_file: &mut SystemFile, needs_client: bool) -> Result<(), Pro
                 .names()
                 .iter()
                 .any(|name| name.starts_with("leader."));
-            attribute || text.template.uses("leader") && !has_default(text, "leader")
+            attribute || text.template.needs("leader")
         });
     system_file.clients.uses_leader = uses_leader;
     let checker = Validator {
@@ -126,32 +126,6 @@ fn check_ports(group: &ProcessGroup, part: &str) -> BTreeMap<String, usize> {
     ports
 }
 
-/// Whether a template handles this variable being undefined.
-pub(super) fn has_default(text: &LocatedTemplate, name: &str) -> bool {
-    let source = text.template.source();
-    let is_word = |letter: char| letter.is_alphanumeric() || letter == '_';
-    source.match_indices(name).any(|(at, _)| {
-        let rest = &source[at + name.len()..];
-        if source[..at].ends_with(is_word) || rest.starts_with(is_word) {
-            return false;
-        }
-        let rest: String = rest
-            .chars()
-            .filter(|letter| !letter.is_whitespace())
-            .take(16)
-            .collect();
-        let forms = [
-            "|default",
-            "|d(",
-            "isdefined",
-            "isnotdefined",
-            "isundefined",
-            "isnotundefined",
-        ];
-        forms.iter().any(|form| rest.starts_with(form))
-    })
-}
-
 pub(super) struct Validator<'a> {
     pub system_file: &'a SystemFile,
     pub needs_client: bool,
@@ -190,7 +164,12 @@ impl Validator<'_> {
             }
         }
         let clients = &system_file.clients;
-        let texts = clients.url.iter().chain(&clients.driver).chain(&clients.setup);
+        let texts = clients
+            .url
+            .iter()
+            .chain(&clients.driver)
+            .chain(&clients.setup)
+            .chain(&clients.renew_login);
         for text in texts.chain(clients.headers.iter().map(|(_, text)| text)) {
             self.check_names(text, None, &[], &mut used);
         }
@@ -205,7 +184,12 @@ impl Validator<'_> {
             ("fail", &clients.fail),
             ("version", &clients.version),
         ] {
-            self.check_expression(key, expression.as_ref(), 0, &["key"]);
+            let more: &[&str] = if key == "version" {
+                &["key"]
+            } else {
+                &["key", "operation"]
+            };
+            self.check_expression(key, expression.as_ref(), 0, more);
         }
         if needs_client && clients.driver.is_none() && clients.operations.is_empty() {
             let what = "[client] defines no operations\n\
@@ -266,7 +250,7 @@ impl Validator<'_> {
         let known = [ANSWER_NAMES, more].concat();
         for name in expression.names() {
             if !known.contains(&name.as_str()) && !FUNCTIONS.contains(&name.as_str()) {
-                let meant = find_nearest(&name, known.iter().copied());
+                let meant = find_nearest(name, known.iter().copied());
                 let what = format!(
                     "`{key}` uses the unknown variable {name}{}; expected one of: {}",
                     meant.map_or(String::new(), |meant| format!(" (did you mean {meant}?)")),
@@ -328,7 +312,7 @@ impl Validator<'_> {
                 {
                     self.check_store_variable(text, first, second);
                 }
-            } else if !port && !has_default(text, first) {
+            } else if !port && !text.template.has_default(first) {
                 self.report_missing_port(text, first);
             }
         }
@@ -387,7 +371,7 @@ impl Validator<'_> {
         let known = ports.map(String::as_str).chain(NODE_NAMES.iter().copied());
         let meant = find_nearest(name, known).filter(|meant| *meant != name);
         let scope = match name {
-            "key" | "value" | "offset" | "revision" | "steps" => {
+            "key" | "value" | "offset" | "revision" | "steps" | "process" | "sequence" => {
                 Some("the operations under [client] that take it")
             }
             "json" | "text" | "status" => Some("an expression, or a later line of a script"),
@@ -452,15 +436,20 @@ impl SystemFile {
 
     fn client_templates(&self) -> impl Iterator<Item = &LocatedTemplate> {
         let clients = &self.clients;
-        (clients.url.iter().chain(&clients.driver).chain(&clients.setup))
-            .chain(clients.headers.iter().map(|(_, text)| text))
-            .chain(
-                clients
-                    .operations
-                    .values()
-                    .flat_map(RequestTemplate::variants)
-                    .flat_map(RequestTemplate::templates),
-            )
+        (clients
+            .url
+            .iter()
+            .chain(&clients.driver)
+            .chain(&clients.setup)
+            .chain(&clients.renew_login))
+        .chain(clients.headers.iter().map(|(_, text)| text))
+        .chain(
+            clients
+                .operations
+                .values()
+                .flat_map(RequestTemplate::variants)
+                .flat_map(RequestTemplate::templates),
+        )
     }
 
     /// Whether a template needs `{{ password }}`. One that gives it a default means an optional setting.
@@ -471,7 +460,7 @@ impl SystemFile {
             .flat_map(check_templates)
             .chain(self.client_templates())
             .chain(self.script_lines());
-        texts.any(|text| text.template.uses("password") && !has_default(text, "password"))
+        texts.any(|text| text.template.needs("password"))
     }
 
     /// Whether `{{ password }}` is generated for each run.

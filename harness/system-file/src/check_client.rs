@@ -4,14 +4,20 @@ use std::collections::BTreeSet;
 
 use http::HeaderName;
 
-use super::check::{CLIENT_NAMES, NODE_NAMES, Validator, has_default};
-use super::{CLIENT_PREFIX, OPERATIONS, RequestTemplate, SystemFile};
+use super::check::{CLIENT_NAMES, NODE_NAMES, Validator};
+use super::{OPERATIONS, RequestTemplate, SystemFile};
 
 /// The variable of `txn` that asks for a rollback.
 pub const ABORT: &str = "abort";
 
 /// The variable of `txn` for how long it should stay open.
 pub const PAUSE_MS: &str = "pause_ms";
+
+/// The variable for the number of the client that sends an operation.
+pub const PROCESS: &str = "process";
+
+/// The variable that counts that client's operations.
+pub const SEQUENCE: &str = "sequence";
 
 impl SystemFile {
     /// The scheme of the clients' URL, unless it depends on more than the settings.
@@ -27,12 +33,11 @@ impl SystemFile {
         (!scheme.contains('{')).then(|| scheme.trim().to_owned())
     }
 
-    /// Whether a request uses [`ABORT`] or [`PAUSE_MS`], and not a setting of that name.
+    /// Whether a request uses an argument such as [`ABORT`], and not a setting of that name.
     pub fn takes_argument(&self, request: &RequestTemplate, name: &str) -> bool {
         !self.defines(name)
-            && request
-                .templates()
-                .any(|text| text.template.uses(name) && !has_default(text, name))
+            && self.clients.from_setup.iter().all(|value| value.name != name)
+            && request.templates().any(|text| text.template.needs(name))
     }
 }
 
@@ -44,9 +49,10 @@ impl Validator<'_> {
         used: &mut BTreeSet<String>,
     ) {
         self.check_expression(key, action.meaning.as_ref(), action.text.line, &["key"]);
-        self.check_headers(key, action);
+        self.check_headers(action);
         let asked = perjury_workloads::operations::find(key);
         let mut names = asked.map_or(vec!["value"], |row| row.names.to_vec());
+        names.extend([PROCESS, SEQUENCE]);
         if key == "txn" {
             names.extend([ABORT, PAUSE_MS]);
         }
@@ -55,6 +61,12 @@ impl Validator<'_> {
         }
         for text in action.templates() {
             self.check_names(text, None, &names, used);
+        }
+        if action.uses("version") && self.system_file.takes_argument(action, SEQUENCE) {
+            let what = format!(
+                "`{key}` cannot use both {{{{ version }}}} and {{{{ sequence }}}}, because it is sent again after a conflict"
+            );
+            self.add_problem(Some(action.text.line), what);
         }
         let Some(asked) = asked else { return };
         let says = |name: &str| action.uses(name);
@@ -83,36 +95,24 @@ impl Validator<'_> {
     pub(super) fn check_query(&mut self, query: &RequestTemplate) {
         let (text, clients) = (&query.text, &self.system_file.clients);
         self.check_meaning(&text.key, query.meaning.as_ref(), text.line);
-        let source = text.template.source().trim();
-        let is_for_client = source.starts_with(CLIENT_PREFIX);
-        let problem = if query.is_for_driver()
-            && (text.key != "leader" || source.replace(' ', "") != "driver:leader")
-        {
+        let line = text.template.line();
+        let problem = if query.is_for_driver() && (text.key != "leader" || line.text() != "leader") {
             "is not a query for a driver; the only one is leader = \"driver: leader\""
         } else if query.is_for_driver() && clients.driver.is_none() {
             "needs `driver` under [client]"
-        } else if is_for_client && clients.url.is_none() {
+        } else if line.is_for_client() && clients.url.is_none() {
             "begins with `client:`, so it needs `url` under [client]"
-        } else if is_for_client && self.system_file.client_scheme().as_deref() == Some("redis+sentinel") {
-            "would go to the master, because of `url`\nhint: use a command with the node's own address"
         } else {
             return;
         };
         self.add_problem(Some(text.line), format!("`{}` {problem}", text.key));
     }
 
-    fn check_headers(&mut self, key: &str, action: &RequestTemplate) {
-        let other_protocol = self
-            .system_file
-            .client_scheme()
-            .filter(|scheme| !scheme.contains("http") && !scheme.starts_with("grpc"));
+    fn check_headers(&mut self, action: &RequestTemplate) {
         for (name, text) in &action.headers {
-            let what = match &other_protocol {
-                Some(scheme) => format!("`{key}` has headers, but {scheme}:// has none"),
-                None if HeaderName::try_from(name).is_err() => format!("invalid header name {name:?}"),
-                None => continue,
-            };
-            self.add_problem(Some(text.line), what);
+            if HeaderName::try_from(name).is_err() {
+                self.add_problem(Some(text.line), format!("invalid header name {name:?}"));
+            }
         }
     }
 
@@ -121,6 +121,14 @@ impl Validator<'_> {
         let clients = &system_file.clients;
         let has_setup =
             clients.setup.is_some() || system_file.groups.iter().any(|group| group.setup.is_some());
+        if let Some(request) = clients
+            .renew_login
+            .as_ref()
+            .filter(|_| clients.from_setup.is_empty())
+        {
+            let what = "`renew_login` has no effect without `from_setup`";
+            self.add_problem(Some(request.line), what.to_owned());
+        }
         for value in &clients.from_setup {
             let name = value.name.as_str();
             self.check_meaning(name, Some(&value.expression), value.line);
@@ -174,10 +182,6 @@ mod tests {
                 "unknown variable",
             ),
             (
-                "url = 'redis://{{ http }}'\nread = { request = 'GET a', headers = { A = '1' } }",
-                "has none",
-            ),
-            (
                 "write = [{ request = 'PUT / {{ value }}' }, { request = 'PUT /' }]",
                 "does not use {{ value }}",
             ),
@@ -186,6 +190,11 @@ mod tests {
                 "`version` is not defined",
             ),
             ("from_setup.id = 'text'", "needs `setup`"),
+            ("renew_login = 'POST /login'", "without `from_setup`"),
+            (
+                "version = 'text'\ncas = 'PUT / {{ new }} {{ version }} {{ sequence }}'",
+                "cannot use both",
+            ),
             ("setup = 'GET /'\nfrom_setup.key = 'text'", "already defined"),
             (
                 "setup = 'GET /'\nfrom_setup.id = 'text'\ndriver = 'd {{ id }}'",

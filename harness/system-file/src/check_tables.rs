@@ -6,11 +6,9 @@ use std::sync::LazyLock;
 use perjury_nemesis::TargetClass;
 use regex::Regex;
 
-use super::check::{ANSWER_NAMES, Validator, has_default};
-use super::{
-    CLIENT_PREFIX, FaultTable, LocatedTemplate, MembershipTable, ProcessGroup, RequestTemplate, SystemFile,
-};
-use crate::syntax::{is_http, split_unquoted};
+use super::check::{ANSWER_NAMES, Validator};
+use super::{FaultTable, LocatedTemplate, MembershipTable, ProcessGroup, RequestTemplate, SystemFile};
+use crate::syntax::split_unquoted;
 
 /// The variables of `leave` and `join`, besides those of the node.
 const MEMBERSHIP_NAMES: &[&str] = &["via", "member"];
@@ -44,7 +42,7 @@ impl<'a> Validator<'a> {
                 self.check_script(script, group, &[], used);
             }
             let mut lines = fault.lines().filter(|_| fault.stopped);
-            if let Some(request) = lines.find(|line| is_request(line)) {
+            if let Some(request) = lines.find(|line| line.template.line().is_request()) {
                 let what = format!(
                     "`{}` sends a request, but the node is down, because the fault has stopped = true",
                     request.key
@@ -114,9 +112,12 @@ impl<'a> Validator<'a> {
             self.check_meaning(&text.key, meaning.as_ref(), text.line);
             let problem = if text.key == "integrity" && meaning.is_none() {
                 "needs an expression that holds if the data is intact\nhint: for example, [\"mykv fsck\", \"status == 0\"]"
-            } else if self.url_follows_leader() && text.template.source().starts_with(CLIENT_PREFIX) {
+            } else if self.url_follows_leader() && text.template.line().is_for_client() {
                 "would go to the leader, because of `url`\nhint: use a command with the node's own address"
-            } else if self.system_file.is_remote() && !is_request(text) && text.template.uses("data") {
+            } else if self.system_file.is_remote()
+                && !text.template.line().is_request()
+                && text.template.uses("data")
+            {
                 "cannot use {{ data }} on other hosts, where it would bypass the simulated disk\nhint: send a request to the node"
             } else {
                 continue;
@@ -138,9 +139,7 @@ impl<'a> Validator<'a> {
         let leads_elsewhere = self.url_follows_leader();
         // With a variable, the request can name its target.
         let is_misrouted = |line: &&LocatedTemplate| {
-            leads_elsewhere
-                && line.template.source().starts_with(CLIENT_PREFIX)
-                && line.template.names().is_empty()
+            leads_elsewhere && line.template.line().is_for_client() && line.template.names().is_empty()
         };
         if let Some(line) = fault.lines().find(is_misrouted) {
             let what = format!(
@@ -208,13 +207,16 @@ impl<'a> Validator<'a> {
             let previous = if index == 0 { &[][..] } else { ANSWER_NAMES };
             self.check_names(line, Some(group), &[more, previous].concat(), used);
             let source = line.template.source();
-            if is_http(source) && group.main_port().is_none() && !source.contains("://") {
+            if line.template.line().is_http() && group.main_port().is_none() && !source.contains("://") {
                 let what = format!(
                     "`{}`: cannot choose a port for this request, since none is named http or client\nhint: write a whole URL",
                     line.key
                 );
                 self.add_problem(Some(line.line), what);
-            } else if !is_request(line) && !source.contains('{') && shlex::split(source).is_none() {
+            } else if !line.template.line().is_request()
+                && !source.contains('{')
+                && shlex::split(source).is_none()
+            {
                 self.add_problem(Some(line.line), format!("`{}` has an unclosed quote", line.key));
             }
             self.check_operators(line);
@@ -244,7 +246,7 @@ impl<'a> Validator<'a> {
         };
         if let Some(word) = split_unquoted(&literal, ' ')
             .find(is_operator)
-            .filter(|_| !is_request(line))
+            .filter(|_| !line.template.line().is_request())
         {
             let what = format!(
                 "`{}` has {}, but commands run without a shell\nhint: write sh -c '…', or put each command on a line of its own",
@@ -260,7 +262,7 @@ impl<'a> Validator<'a> {
         for name in text.template.names() {
             if !self.system_file.settings.contains_key(&name)
                 && !more.contains(&name.as_str())
-                && !has_default(text, &name)
+                && !text.template.has_default(&name)
             {
                 let what = format!(
                     "`{}` uses the unknown variable {{{{ {name} }}}}\nhint: if it is a setting, add --set {name}=…",
@@ -271,12 +273,6 @@ impl<'a> Validator<'a> {
             used.insert(name);
         }
     }
-}
-
-/// Whether a line is a request, and not a command.
-pub fn is_request(line: &LocatedTemplate) -> bool {
-    let source = line.template.source();
-    is_http(source) || source.starts_with(CLIENT_PREFIX)
 }
 
 #[cfg(test)]

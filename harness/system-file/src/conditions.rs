@@ -17,8 +17,8 @@ static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
         .expect("a valid pattern")
 });
 
-struct Token<'s> {
-    text: &'s str,
+pub(super) struct Token<'s> {
+    pub text: &'s str,
     start: usize,
     /// The number of brackets around it.
     depth: usize,
@@ -48,7 +48,7 @@ pub(super) fn rewrite(source: &str, is_condition: bool) -> String {
     rewritten
 }
 
-fn tokenize(source: &str) -> Vec<Token<'_>> {
+pub(super) fn tokenize(source: &str) -> Vec<Token<'_>> {
     let mut open = 0_usize;
     let tokens = TOKEN.find_iter(source).map(|found| {
         let (text, start) = (found.as_str(), found.start());

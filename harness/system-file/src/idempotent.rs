@@ -59,8 +59,11 @@ impl Validator<'_> {
             };
             let is_ambiguous = AMBIGUOUS.contains(&&**name);
             for request in operation.variants() {
-                let what = if is_ambiguous && !request.uses(REQUEST_ID) {
-                    "needs {{ request_id }} to be idempotent: without it, a resend looks like a new operation"
+                let what = if is_ambiguous
+                    && !request.uses(REQUEST_ID)
+                    && !self.system_file.takes_argument(request, super::SEQUENCE)
+                {
+                    "needs {{ request_id }} or {{ sequence }} to be idempotent: without one, a resend looks like a new operation"
                 } else if request.uses("version") {
                     "cannot be idempotent, because each attempt would read another {{ version }}"
                 } else {

@@ -395,6 +395,12 @@ pub(super) const CLIENT: &[Key] = &[
         example: r#"{ token = "json.token" }"#,
     },
     Key {
+        name: "renew_login",
+        kind: Kind::String,
+        about: "A request whose response gives `from_setup` new values. It is sent when a node rejects the login, as after a restart.",
+        example: r#""POST /login""#,
+    },
+    Key {
         name: "ok",
         kind: Kind::String,
         about: "An expression that must hold for a response to count as a success.",

@@ -24,6 +24,7 @@ mod keys;
 mod launch;
 mod operations;
 pub mod padding;
+mod parts;
 mod placement;
 mod protocol_keys;
 mod read;
@@ -47,8 +48,7 @@ use perjury_nemesis::Node;
 use perjury_runner::Failover;
 use perjury_workloads::Property;
 
-pub use check_client::{ABORT, PAUSE_MS};
-pub use check_tables::is_request;
+pub use check_client::{ABORT, PAUSE_MS, PROCESS, SEQUENCE};
 pub use hunt::{CRASH_STATES, HuntTable};
 pub use idempotent::REQUEST_ID;
 pub use json_schema::schema;
@@ -60,12 +60,8 @@ pub use placement::{Host, Placement};
 pub use protocol_keys::{Framing, ProtocolOptions, ResponseEnd};
 pub use read::find_nearest;
 pub use stores::{IncludedStore, Store, StoreProtocol};
-pub use tables::{
-    CLIENT_PREFIX, DEFAULT_SCRIPT_TIMEOUT, FaultTable, LogPattern, MembershipTable, Script, WorkloadTable,
-};
-pub use template::{
-    Expression, Template, is_true, protect, split_command, text_of, unprotect, unprotect_request,
-};
+pub use tables::{DEFAULT_SCRIPT_TIMEOUT, FaultTable, LogPattern, MembershipTable, Script, WorkloadTable};
+pub use template::{Expression, Template, is_true, protect, split_command, text_of, unprotect};
 
 /// An error in a system file, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -154,12 +150,7 @@ impl RequestTemplate {
 
     /// Whether it is a query that the user's driver responds to.
     pub fn is_for_driver(&self) -> bool {
-        self.text.template.source().trim_start().starts_with("driver:")
-    }
-
-    /// Whether it is an HTTP request, and not a command or a statement.
-    pub fn is_http(&self) -> bool {
-        crate::syntax::is_http(self.text.template.source())
+        matches!(self.text.template.line(), syntax::Line::Driver(_))
     }
 }
 
@@ -248,6 +239,8 @@ pub struct ClientTable {
     pub setup: Option<LocatedTemplate>,
     /// Variables of client templates, each with its expression for a response to `setup`.
     pub from_setup: Vec<SetupValue>,
+    /// The request that gives them new values, when a node no longer accepts them.
+    pub renew_login: Option<LocatedTemplate>,
     /// Whether a response is a success.
     pub ok: Option<Expression>,
     /// Whether the operation definitely failed.

@@ -38,6 +38,9 @@ impl SystemFileReader<'_> {
                     pad_line = Some(self.line_at(key.span().start));
                 }
                 "setup" => clients.setup = self.read_template(key, item),
+                "renew_login" if !operations.contains(&name) => {
+                    clients.renew_login = self.read_template(key, item)
+                }
                 "ok" => clients.ok = self.read_expression(key, item),
                 "fail" => clients.fail = self.read_expression(key, item),
                 "version" => clients.version = self.read_expression(key, item),

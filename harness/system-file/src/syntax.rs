@@ -22,7 +22,53 @@ pub const READ_ALL: &str = "read all";
 /// The methods that make a line a request.
 pub const METHODS: [&str; 6] = ["GET", "PUT", "POST", "DELETE", "PATCH", "HEAD"];
 
-/// Whether a line is an HTTP request.
+/// A line of a query or a script, without its prefix.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Line<'a> {
+    /// `METHOD /path body`.
+    Http(&'a str),
+    /// `client: …`, a request in the clients' protocol.
+    Client(&'a str),
+    /// `driver: …`, a query to the user's driver.
+    Driver(&'a str),
+    /// A program and its arguments.
+    Command(&'a str),
+}
+
+impl<'a> Line<'a> {
+    /// Finds out what a line is.
+    pub fn parse(text: &'a str) -> Self {
+        match text.trim().split_once(':') {
+            Some(("client", request)) => Line::Client(request.trim()),
+            Some(("driver", query)) => Line::Driver(query.trim()),
+            _ if is_http(text) => Line::Http(text.trim()),
+            _ => Line::Command(text.trim()),
+        }
+    }
+
+    /// Its text.
+    pub fn text(self) -> &'a str {
+        let (Line::Http(text) | Line::Client(text) | Line::Driver(text) | Line::Command(text)) = self;
+        text
+    }
+
+    /// Whether it is an HTTP request.
+    pub fn is_http(self) -> bool {
+        matches!(self, Line::Http(_))
+    }
+
+    /// Whether it uses the clients' protocol.
+    pub fn is_for_client(self) -> bool {
+        matches!(self, Line::Client(_))
+    }
+
+    /// Whether it is either of these.
+    pub fn is_request(self) -> bool {
+        self.is_http() || self.is_for_client()
+    }
+}
+
+/// Whether a request is in HTTP.
 pub fn is_http(line: &str) -> bool {
     let method = line.split_whitespace().next();
     method.is_some_and(|method| METHODS.contains(&method))

@@ -10,9 +10,6 @@ use super::{LocatedTemplate, RequestTemplate};
 /// The default for a fault's `timeout`, and the limit for each line under `[membership]`.
 pub const DEFAULT_SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The prefix of a line that is sent through the client protocol.
-pub const CLIENT_PREFIX: &str = "client:";
-
 /// Commands and requests that run one after another. Each can use the response to the one before it.
 pub type Script = Vec<LocatedTemplate>;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::fmt;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -10,6 +10,8 @@ use minijinja::value::ValueKind;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
 
 use super::conditions;
+use super::parts::Parts;
+use super::syntax::Line;
 
 /// The environment for templates, in which an undefined variable is an error.
 static TEMPLATES: LazyLock<Environment<'static>> =
@@ -45,21 +47,6 @@ pub fn protect(text: &str) -> String {
 pub fn unprotect(text: &str) -> String {
     let original = |c: char| char::from_u32(u32::from(c).checked_sub(STAND_INS)?).filter(char::is_ascii);
     text.chars().map(|c| original(c).unwrap_or(c)).collect()
-}
-
-/// Undoes [`protect`] in a request of the protocol with this URL scheme. Each inserted value stays within one argument, or within
-/// its SQL string.
-pub fn unprotect_request(request: &str, scheme: &str) -> String {
-    let doubled = |text: &str, special: &str| text.replace(&protect(special), &protect(special).repeat(2));
-    match scheme {
-        "postgres" => unprotect(&doubled(request, "'")),
-        "mysql" => unprotect(&doubled(&doubled(request, "'"), "\\")),
-        "redis" | "redis+sentinel" | "zookeeper" => split_command(request)
-            .ok()
-            .and_then(|words| shlex::try_join(words.iter().map(String::as_str)).ok())
-            .unwrap_or_else(|| unprotect(request)),
-        _ => unprotect(request),
-    }
 }
 
 /// The words of a command line, as a shell splits them.
@@ -106,6 +93,9 @@ pub struct Template {
     template: minijinja::Template<'static, 'static>,
     /// Finding these parses the source again, which is too slow for every request.
     variables: HashSet<String>,
+    /// Those of them that may be undefined.
+    optional: Vec<String>,
+    line: Line<'static>,
 }
 
 impl fmt::Debug for Template {
@@ -135,9 +125,16 @@ impl Template {
         // Leaking is harmless: a process parses only a few system files, and needs them until it exits.
         let source: &'static str = String::leak(source.to_owned());
         let template = environment.template_from_str(source)?;
+        let variables = template.undeclared_variables(false);
         Ok(Template {
             source,
-            variables: template.undeclared_variables(false),
+            optional: variables
+                .iter()
+                .filter(|name| has_default(source, name))
+                .cloned()
+                .collect(),
+            line: Line::parse(source),
+            variables,
             template,
         })
     }
@@ -191,6 +188,21 @@ impl Template {
         self.variables.contains(name)
     }
 
+    /// Whether it handles this variable being undefined.
+    pub fn has_default(&self, name: &str) -> bool {
+        self.optional.iter().any(|optional| optional == name)
+    }
+
+    /// Whether it uses this variable, and has no default for it.
+    pub fn needs(&self, name: &str) -> bool {
+        self.uses(name) && !self.has_default(name)
+    }
+
+    /// Its source as a line. If it begins with a tag, only the rendered text shows what it is.
+    pub fn line(&self) -> Line<'static> {
+        self.line
+    }
+
     /// The placeholders in single braces, which the `each` filter expands for each node.
     pub fn inner_names(&self) -> BTreeSet<&'static str> {
         if !self.source.contains("each") {
@@ -200,11 +212,38 @@ impl Template {
     }
 }
 
+/// Whether a template handles this variable being undefined.
+fn has_default(source: &str, name: &str) -> bool {
+    let is_word = |letter: char| letter.is_alphanumeric() || letter == '_';
+    source.match_indices(name).any(|(at, _)| {
+        let rest = &source[at + name.len()..];
+        if source[..at].ends_with(is_word) || rest.starts_with(is_word) {
+            return false;
+        }
+        let rest: String = rest
+            .chars()
+            .filter(|letter| !letter.is_whitespace())
+            .take(16)
+            .collect();
+        let forms = [
+            "|default",
+            "|d(",
+            "isdefined",
+            "isnotdefined",
+            "isundefined",
+            "isnotundefined",
+        ];
+        forms.iter().any(|form| rest.starts_with(form))
+    })
+}
+
 /// An expression that interprets a response.
 #[derive(Clone)]
 pub struct Expression {
     source: &'static str,
-    expression: std::sync::Arc<minijinja::Expression<'static, 'static>>,
+    expression: Arc<minijinja::Expression<'static, 'static>>,
+    names: HashSet<String>,
+    parts: Arc<Parts>,
 }
 
 impl fmt::Debug for Expression {
@@ -226,7 +265,9 @@ impl Expression {
         let expression = ANSWERS.compile_expression(rewritten)?;
         Ok(Expression {
             source,
-            expression: std::sync::Arc::new(expression),
+            names: expression.undeclared_variables(false),
+            parts: Arc::new(Parts::of(source)),
+            expression: Arc::new(expression),
         })
     }
 
@@ -244,8 +285,52 @@ impl Expression {
     }
 
     /// The variables that it uses.
-    pub fn names(&self) -> HashSet<String> {
-        self.expression.undeclared_variables(false)
+    pub fn names(&self) -> &HashSet<String> {
+        &self.names
+    }
+
+    /// Whether it uses this variable.
+    pub fn uses(&self, name: &str) -> bool {
+        self.names.contains(name)
+    }
+
+    /// Whether it is this variable and nothing else.
+    pub fn is_variable(&self, name: &str) -> bool {
+        self.parts.only_variable == Some(name)
+    }
+
+    /// What it reads of `json`, without indexes: `json.kvs[0].value` is `kvs`, `value`. The whole of `json` is an empty path.
+    pub fn json_paths(&self) -> impl Iterator<Item = &[&'static str]> {
+        self.parts
+            .paths
+            .iter()
+            .filter_map(|path| path.strip_prefix(&["json"]))
+    }
+
+    /// The names of the fields that it reads, at any depth.
+    pub fn fields(&self) -> impl Iterator<Item = &'static str> {
+        self.parts.fields.iter().copied()
+    }
+
+    /// Whether it reads a field of this name.
+    pub fn reads_field(&self, name: &str) -> bool {
+        self.fields().any(|field| field == name)
+    }
+
+    /// Its strings and numbers.
+    pub fn literals(&self) -> impl Iterator<Item = &'static str> {
+        self.parts.literals.iter().copied()
+    }
+
+    /// Whether it applies this filter.
+    pub fn has_filter(&self, name: &str) -> bool {
+        self.parts.filters.contains(&name)
+    }
+
+    /// The literals that it compares a variable with.
+    pub fn compared_with(&self, variable: &str) -> impl Iterator<Item = &'static str> {
+        let comparisons = self.parts.comparisons.iter();
+        comparisons.filter_map(move |(name, literal)| (*name == variable).then_some(*literal))
     }
 }
 
@@ -349,16 +434,6 @@ mod tests {
         );
         assert_eq!(filled("{{ all|each('{name}', ' ') }}").as_deref(), Ok("n1 n2"));
         assert!(filled("{{ nobody }}").is_err());
-    }
-
-    #[test]
-    fn a_value_stays_one_argument_or_string_in_each_protocol() {
-        let value = protect("a b'c\\");
-        let echo = unprotect_request(&format!("ECHO {value}"), "redis");
-        assert_eq!(shlex::split(&echo).unwrap(), ["ECHO", "a b'c\\"]);
-        let select = format!("SELECT '{value}'");
-        assert_eq!(unprotect_request(&select, "postgres"), r"SELECT 'a b''c\'");
-        assert_eq!(unprotect_request(&select, "mysql"), r"SELECT 'a b''c\\'");
     }
 
     #[test]

@@ -20,6 +20,7 @@ mod node;
 mod random;
 mod replica;
 mod request;
+mod responses;
 mod run;
 mod services;
 mod state;
@@ -40,6 +41,7 @@ use truth::{History, Step, Witness};
 const NODE: &str = "as-node";
 const SAVING_NODE: &str = "as-saving-node";
 const SWEPT_NODE: &str = "as-swept-node";
+const REJECTING_NODE: &str = "as-rejecting-node";
 const SERVICE: &str = "as-service";
 const DRIVER: &str = "as-driver";
 const CHECKER: &str = "as-checker";
@@ -70,6 +72,9 @@ fn main() -> io::Result<ExitCode> {
                 return crashes::server::main(method, rest).map(|()| ExitCode::SUCCESS);
             }
             (SWEPT_NODE, _) => return sweep::store::main(rest).map(|()| ExitCode::SUCCESS),
+            (REJECTING_NODE, _) => {
+                return responses::server::main(case.seed, rest).map(|()| ExitCode::SUCCESS);
+            }
             (SERVICE, _) => return services::server::main(case.seed, rest).map(|()| ExitCode::SUCCESS),
             (DRIVER, []) => return driver::main(&case).map(|()| ExitCode::SUCCESS),
             (CHECKER, [history]) => return driver::check_rows(&case, history),
@@ -98,6 +103,15 @@ fn quick_trials() -> Vec<Trial> {
             services::crash_loop,
         ),
         Trial::test("a_slow_setup_of_a_service_is_awaited", services::slow_setup),
+        Trial::test("no_dialect_of_rejections_gets_a_correct_store_accused", || {
+            responses::campaign(
+                (0..responses::QUICK_SEEDS)
+                    .map(responses::Case::generate)
+                    .collect(),
+                DEFAULT_JOBS,
+                false,
+            )
+        }),
         Trial::test("a_driver_gets_large_values", load::a_driver_gets_large_values),
         Trial::test("a_campaign_has_every_habit_bug_and_workload", covers_everything),
         Trial::test(
@@ -124,11 +138,23 @@ fn campaign_trials() -> Result<Vec<Trial>, Failed> {
     let mut trials = Vec::from_iter(seeds.clone().map(crash_trial));
     // There are few kinds of services.
     trials.extend(seeds.clone().step_by(7).map(services::trial));
-    // It has a part of its own in `.ci/long`.
+    // It and the dialects have parts of their own in `.ci/long`.
     if !pattern.as_str().is_empty() {
         trials.extend(seeds.clone().map(sweep::trial));
     }
     trials.retain(|trial| pattern.is_match(trial.name()));
+    let dialects = Vec::from_iter(
+        seeds
+            .clone()
+            .map(responses::Case::generate)
+            .filter(|case| !pattern.as_str().is_empty() && pattern.is_match(&case.to_string())),
+    );
+    if !dialects.is_empty() {
+        let jobs = setting("CONFORMANCE_JOBS", DEFAULT_JOBS)?.max(1);
+        trials.push(Trial::test("responses", move || {
+            responses::campaign(dialects, jobs, true)
+        }));
+    }
     let cases = Vec::from_iter(
         seeds
             .map(Case::generate)

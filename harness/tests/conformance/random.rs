@@ -10,6 +10,8 @@ pub enum Stream {
     Failover,
     Crashes,
     Sweep,
+    Responses,
+    Rejections,
 }
 
 pub struct Random(ChaCha8Rng);

@@ -15,6 +15,7 @@ mod regressions;
 mod restarts;
 mod routing;
 mod search;
+mod setup;
 mod store;
 mod try_system;
 mod unchanged;
@@ -72,6 +73,7 @@ fn main() -> ExitCode {
     trials.extend(restarts::trials());
     trials.extend(regressions::trials());
     trials.extend(routing::trials());
+    trials.extend(setup::trials());
     trials.extend(verdicts::trials());
     trials.extend(MISTAKES.iter().map(|mistake| {
         let name = format!("try: {}", mistake.name);

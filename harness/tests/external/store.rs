@@ -98,6 +98,15 @@ impl Node {
         if path == "/health" {
             return (200, "{}".to_owned());
         }
+        let session = std::process::id().to_string();
+        if path == "/login" {
+            return (200, format!("{{\"token\":\"session-{session}\"}}"));
+        } else if self.mistake == "has-sessions" && !path.contains(&session) {
+            return (401, "log in again".to_owned());
+        }
+        if path == "/reset" {
+            return self.reset();
+        }
         let follows = self.mistake == "last-leads" && self.peers.last() != Some(&self.address);
         if path == "/leader" {
             let leads = match &*self.mistake {
@@ -168,6 +177,19 @@ impl Node {
             std::fs::rename(&next, &state).expect("renamed");
         }
         values
+    }
+
+    /// Deletes the ordinary keys. The first request times out, and does that later.
+    fn reset(&self) -> (u16, String) {
+        let file = self.state.with_extension("");
+        if std::mem::replace(&mut *self.writes.lock().expect("nobody panics"), 1) > 0 {
+            return (200, String::new());
+        }
+        std::thread::spawn(move || {
+            std::thread::sleep(Duration::from_secs(2));
+            std::fs::remove_file(file)
+        });
+        (504, "timed out".to_owned())
     }
 
     /// The cache, which keeps the first value that it saw for each key.

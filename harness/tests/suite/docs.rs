@@ -90,12 +90,30 @@ fn reference_tables_match_perjury_list() {
 
 #[test]
 fn verdicts_page_matches_the_rules() {
-    let path = reference().join("verdicts.md");
+    assert_generated(
+        "verdicts.md",
+        "verdict/src/rules.rs",
+        &perjury_verdict::describe_rules(),
+    );
+}
+
+#[test]
+fn protocols_page_matches_the_rules() {
+    assert_generated(
+        "protocols.md",
+        "harness/clients/src/meaning/table.rs",
+        &[perjury_clients::meaning::describe_table()],
+    );
+}
+
+/// Checks the paragraphs of a page that follow the marker of their source.
+fn assert_generated(page: &str, source: &str, paragraphs: &[String]) {
+    let path = reference().join(page);
     let page = std::fs::read_to_string(&path).expect("the page");
-    let marker = "<!-- Generated from verdict/src/rules.rs. -->\n\n";
+    let marker = &format!("<!-- Generated from {source}. -->\n\n");
     let mut parts = page.split(marker);
     let mut current = parts.next().expect("an introduction").to_owned();
-    for rules in perjury_verdict::describe_rules() {
+    for rules in paragraphs {
         let (_, rest) = parts
             .next()
             .and_then(|part| part.split_once("\n\n"))

@@ -199,7 +199,7 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
             .missing
             .iter()
             .take(10)
-            .map(|missing| words::sanitize(missing, 300))
+            .map(|missing| words::sanitize(&missing.replace('\n', " "), 2_000))
             .collect::<Vec<_>>()
             .join("; ")
     };

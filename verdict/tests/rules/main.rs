@@ -1,6 +1,7 @@
 //! Every rule of the verdict, on stored observations.
 
 mod incidents;
+mod responses;
 
 use perjury_checker::{Finding, Verdict, Witness};
 use perjury_nemesis::{Node, stream};
@@ -305,6 +306,13 @@ const DOUBT_CASES: &[(ExcuseKind, Change, Change)] = &[
     (ExcuseKind::DoubtfulImage, anomaly, |run| {
         doubt(run, DoubtKind::DoubtfulImage)
     }),
+    (ExcuseKind::ExpiredLogin, reads, |run| {
+        doubt(run, DoubtKind::ExpiredLogin);
+        run.requests
+            .exchanges
+            .iter_mut()
+            .for_each(|one| one.error = "401".to_owned());
+    }),
     (ExcuseKind::NotRepeated, reads, |run| {
         doubt(run, DoubtKind::NotRepeated)
     }),
@@ -363,11 +371,12 @@ fn each_excuse_applies_and_keeps_the_kind_and_counterexample_of_its_failure() {
             .chain(DISK_CASES)
             .chain(DOUBT_CASES)
             .map(|case| case.0);
-        // The runner's tests have these.
+        // The runner's tests and `responses.rs` have these.
         let mut kinds = kinds.chain(incidents::INCIDENT_CASES.map(|case| case.1)).chain([
             ExcuseKind::AbsentKey,
             ExcuseKind::FullStore,
             ExcuseKind::Follower,
+            ExcuseKind::UnusualResponses,
         ]);
         assert!(kinds.any(|kind| json!(kind) == name), "{name} has no case");
     }

@@ -1,4 +1,4 @@
-//! The form that each operation's result has in a history, whichever protocol, driver or client returned it.
+//! The spelling that each operation's result has in a history, whichever protocol, driver or client returned it.
 
 use minijinja::Value;
 use minijinja::value::Serde;
@@ -90,6 +90,8 @@ pub fn normalize(value: Json) -> Json {
             integer.map_or_else(|| word.into(), Json::from)
         }
         Json::Number(number) => to_integer(&number).map_or_else(|| number.to_string().into(), Json::from),
+        // Splitting an empty text gives one empty part.
+        Json::Array(values) if values == [""] => json!([]),
         Json::Array(values) => values.into_iter().map(normalize).collect(),
         Json::Object(fields) if fields.values().all(Json::is_null) => Json::Null,
         other => other,
@@ -204,6 +206,8 @@ mod tests {
             ("read", json!({"value": 5}), None),
             ("read", json!([5]), None),
             ("members", json!(["1", 2.0]), Some(json!([1, 2]))),
+            ("members", json!([""]), Some(json!([]))),
+            ("members", json!(["1", ""]), Some(json!([1, null]))),
             ("members", json!({}), Some(Json::Null)),
             ("members", json!(1), None),
             ("members", json!([{"value": 1}]), None),

@@ -3,19 +3,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::super::client::TemplateClient;
-use super::super::message::Request;
+use perjury_workloads::kafka::COMPACTED;
+
 use super::*;
-use crate::protocol::{Connection, Destination};
+use crate::message::{PRECONDITION, Request};
+use crate::protocol::secrets::Secrets;
+use crate::protocol::{Connection, Destination, Format, grpc};
 use perjury_system_file::OPERATIONS;
 
 fn http(status: i64, text: &str) -> Reply {
-    Reply {
-        status,
-        json: json::parse(text).unwrap_or_default(),
-        error: (status >= 300 || status == 202).then(|| format!("status {status}")),
-        text: text.to_owned(),
-        ..Reply::default()
-    }
+    crate::protocol::http::reply(status as u16, text.to_owned())
 }
 
 /// The result or the class of a reply, after both steps and the built-in driver's pipe. `rules` are lines under `[client]`,
@@ -280,6 +277,8 @@ fn run(client: &str, request: Request, replies: Vec<Reply>) -> Response {
         context: &context! {},
         to: &Destination::default(),
         raw: false,
+        forms: &Forms::default(),
+        secrets: &Default::default(),
     };
     client.carry_out(
         &Request {
@@ -301,6 +300,8 @@ fn setting_named_old_does_not_replace_a_missing_cas_value() {
         context: &context! { old => "/opt/v1", mode => "fast" },
         to: &Destination::default(),
         raw: false,
+        forms: &Forms::default(),
+        secrets: &Default::default(),
     };
     let request = Request {
         f: "cas".into(),
@@ -320,11 +321,7 @@ fn a_versioned_cas_retries_only_conflicts() {
             read = "GET /{{ key }}"
             cas = "PUT /{{ key }}?v={{ version }} {{ new }}""#;
     let cas = |replies: &[(i64, i64)]| {
-        let reply = |(status, value): &(i64, i64)| Reply {
-            status: *status,
-            json: (*value).into(),
-            ..Reply::default()
-        };
+        let reply = |(status, value): &(i64, i64)| http(*status, &value.to_string());
         let request = Request {
             f: "cas".into(),
             old: 1.into(),
@@ -336,7 +333,7 @@ fn a_versioned_cas_retries_only_conflicts() {
     assert!(cas(&[(200, 1), (412, 0), (200, 1), (200, 0)]).ok);
     assert_eq!(
         cas(&[(200, 1), (504, 0), (200, 2)]).fail.as_deref(),
-        Some("said: 504")
+        Some("said: 504 0")
     );
 }
 
@@ -446,13 +443,9 @@ fn a_grpc_rejection_is_no_success_and_no_status_is_a_definite_failure() {
             "null",
         ),
     ] {
-        let reply = Reply {
-            is_grpc: true,
-            code: code.into(),
-            error: (code != "OK").then(|| code.to_owned()),
-            json: serde_json::from_str(body).unwrap_or_default(),
-            text: body.to_owned(),
-            ..Reply::default()
+        let reply = match code {
+            "OK" => grpc::message_reply(serde_json::from_str(body).expect("JSON")),
+            _ => grpc::error_reply(code, body),
         };
         let client = format!("read = ['Get', 'json.value']\nwrite = 'Put {{{{ value }}}}'\n{rule}");
         let request = Request {
@@ -468,4 +461,187 @@ fn a_grpc_rejection_is_no_success_and_no_status_is_a_definite_failure() {
         };
         assert_eq!(found, expected, "{rule} {f} {code} {body}");
     }
+}
+
+fn system_file(client: &str) -> SystemFile {
+    let file = format!("[node]\nstart = 'x {{{{ http.listen }}}}'\n[client]\n{client}");
+    SystemFile::parse_cluster("x.toml", Path::new("/"), &file, &BTreeMap::new()).expect("valid")
+}
+
+#[test]
+fn one_table_decides_for_every_purpose() {
+    use Purpose::*;
+    let file = system_file("ok = \"status in [200, 400]\"");
+    let output = |status, text: &str| Reply {
+        status,
+        error: (status != 0).then(String::new),
+        format: Format::Output,
+        ..http(200, text)
+    };
+    let (rejection, unavailable) = (r#"{"error":"later"}"#, || grpc::error_reply("UNAVAILABLE", ""));
+    for (purpose, is_client, expression, reply, expected) in [
+        (Setup, true, "", http(200, rejection), "error-field"),
+        (Setup, false, "", http(200, rejection), "error-field"),
+        (Fault, false, "", http(200, rejection), "error-field"),
+        (DataCheck, false, "", http(200, rejection), "error-field"),
+        (Ready, false, "", http(200, rejection), "success"),
+        (Setup, false, "", output(0, rejection), "success"),
+        (Setup, false, "", output(1, ""), "error"),
+        (Setup, true, "", http(400, ""), "named-error"),
+        (Setup, false, "", http(400, ""), "error"),
+        (Fault, true, "", http(400, ""), "error"),
+        (Setup, true, "", http(201, ""), "ok"),
+        (Setup, false, "", http(201, ""), "success"),
+        (Ready, false, "status == 503", http(503, ""), "expression"),
+        (Ready, false, "json.leader != 0", unavailable(), "error"),
+        (Ready, false, "code == 'UNAVAILABLE'", unavailable(), "expression"),
+        (Leader, false, "not json.hint", unavailable(), "error"),
+        (Version, false, "json.version", http(500, "{}"), "error"),
+    ] {
+        let result = Expression::parse(expression, false).ok();
+        let rules = Rules {
+            result: result.as_ref(),
+            ..Rules::of_line(&file, purpose, is_client)
+        };
+        let description = format!("{purpose:?} {expression}: {}", reply.summary_line(80));
+        assert_eq!(
+            rules.interpret(&Exchange::Answered(reply)).rule,
+            expected,
+            "{description}"
+        );
+    }
+}
+
+#[test]
+fn text_that_matches_no_pattern_is_unreadable_unless_it_is_an_error() {
+    for (rule, text, is_unreadable) in [
+        ("", "VALUE", true),
+        ("", "", true),
+        ("", "ERR not leader", false),
+        ("fail = \"text == 'LATER'\"", "LATER", false),
+        ("ok = \"text != 'LATER'\"", "LATER", false),
+    ] {
+        let client = format!("read = {{ request = 'GET', response = 'VALUE (\\d+)' }}\n{rule}");
+        let reply = Reply {
+            text: text.to_owned(),
+            format: Format::Text,
+            ..Reply::default()
+        };
+        let response = run(
+            &client,
+            Request {
+                f: "read".into(),
+                ..Request::default()
+            },
+            vec![reply],
+        );
+        assert_eq!(
+            (response.ok, response.unreadable),
+            (false, is_unreadable),
+            "{rule}: {text}"
+        );
+    }
+}
+
+#[test]
+fn the_results_of_a_stream_are_joined() {
+    for (f, messages, expected) in [
+        ("read", "[]", "null"),
+        ("read", r#"[{"value":""},{"value":"5"}]"#, "5"),
+        ("read", r#"[{"value":"5"},{"value":"6"}]"#, "unreadable"),
+        ("read", r#"[{"value":"5"},{"value":"","success":false}]"#, "info"),
+        ("members", r#"[{"value":"5"}]"#, "[5]"),
+        ("members", r#"[{"value":[5,6]},{"value":[7]}]"#, "[5,6,7]"),
+    ] {
+        let reply = Reply {
+            messages: serde_json::from_str(messages).ok(),
+            ..grpc::message_reply(Json::Null)
+        };
+        assert_eq!(
+            class("", &format!("{f} json.value"), reply),
+            expected,
+            "{f} {messages}"
+        );
+    }
+}
+
+/// The new forms among these responses to an operation on the key `k7`, with `!` after a declared one.
+fn forms(client: &str, f: &str, bodies: impl IntoIterator<Item = String>) -> Vec<String> {
+    let (system_file, forms) = (system_file(client), Forms::default());
+    let client = TemplateClient {
+        system_file: &system_file,
+        context: &context! {},
+        to: &Destination::default(),
+        raw: false,
+        forms: &forms,
+        secrets: &Secrets::of(&system_file, Some("s3cr3t-w0rd")),
+    };
+    let request = Request {
+        f: f.into(),
+        key: "k7".into(),
+        value: 1.into(),
+        old: 1.into(),
+        new: 2.into(),
+        ..Request::default()
+    };
+    let new = bodies.into_iter().filter_map(|body| {
+        client
+            .carry_out(&request, &mut Scripted(vec![http(200, &body)]))
+            .details?
+            .new_form
+    });
+    new.map(|form| format!("{form}{}", if form.is_declared { "!" } else { "" }))
+        .collect()
+}
+
+#[test]
+fn a_form_has_flags_and_codes_but_neither_data_nor_credentials() {
+    let (write, cas) = (
+        "write = 'PUT / {{ value }}'",
+        "cas = ['PUT / {{ old }} {{ new }}', 'json.done']",
+    );
+    for (client, body, expected) in [
+        (
+            "read = ['GET /', 'json.kv[0].v']",
+            r#"{"kv":[{"k":"k7","v":5},{}],"rc":3}"#,
+            r##"200 {"kv":[{"k":"#","v":…}],"rc":3}"##,
+        ),
+        ("read = 'GET /'", "41_abc", "200 …"),
+        ("read = 'GET /'", "ask n2 at 10.0.0.2:80", "200 ask # at #"),
+        (
+            write,
+            r#"{"m":"is s3cr3t-w0rd","t":1.5,"token":"abc"}"#,
+            r#"200 {"m":"is REDACTED","t":*,"token":"REDACTED"}"#,
+        ),
+        (
+            &format!("{write}\nok = 'json.rc == 0'"),
+            r#"{"rc":0}"#,
+            r#"200 {"rc":0}!"#,
+        ),
+        (
+            &format!("{write}\nok = 'json.rc != 5'"),
+            r#"{"rc":3}"#,
+            r#"200 {"rc":3}"#,
+        ),
+        (
+            &format!("{write}\nok = 'status == 200'"),
+            r#"{"rc":3}"#,
+            r#"200 {"rc":3}"#,
+        ),
+        (cas, r#"{"done":true}"#, r#"200 {"done":true}!"#),
+        (cas, r#"{"done":false}"#, r#"200 {"done":false}"#),
+    ] {
+        assert_eq!(
+            forms(client, client.split(' ').next().unwrap(), [body.to_owned()]),
+            [expected]
+        );
+    }
+    let revisions =
+        (1..1_000).map(|revision| format!(r#"{{"rc":{},"revision":{revision}}}"#, 200 + revision / 999));
+    assert_eq!(
+        forms(write, "write", revisions)[3..],
+        [r#"200 {"rc":200,"revision":*}"#, r#"200 {"rc":201,"revision":*}"#]
+    );
+    let names = (0..5_000).map(|number| format!(r#"{{"field{number}":true}}"#));
+    assert_eq!(forms(write, "write", names).len(), 500);
 }

@@ -9,7 +9,7 @@ pub mod json;
 pub mod redis;
 pub mod secrets;
 mod sql;
-mod tcp;
+pub mod tcp;
 pub mod text;
 mod validate;
 pub mod zookeeper;
@@ -23,7 +23,7 @@ use perjury_verdict::requests::Contact;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
-use perjury_system_file::Framing;
+use perjury_system_file::{Framing, SystemFile, split_command, unprotect};
 use secrets::Secrets;
 pub use validate::validate;
 
@@ -80,9 +80,6 @@ pub enum Exchange {
     Unknown(String),
 }
 
-/// The HTTP statuses that mean "not now", whatever the body says.
-pub const TEMPORARY_STATUSES: [i64; 8] = [202, 408, 423, 425, 429, 502, 503, 504];
-
 /// The codes that the built-in clients give to a request without a response.
 const NO_RESPONSE: [&str; 3] = ["timeout", "connection-refused", "connection-reset"];
 
@@ -92,7 +89,7 @@ impl Exchange {
     pub fn contact(&self, stated: Contact) -> Contact {
         match self {
             _ if stated != Contact::NotStated => stated,
-            Exchange::Answered(reply) if TEMPORARY_STATUSES.contains(&reply.status) => Contact::Busy,
+            Exchange::Answered(reply) if reply.kind.is_temporary() => Contact::Busy,
             Exchange::Answered(_) => Contact::Responded,
             Exchange::NotDone(code) | Exchange::Unknown(code) if NO_RESPONSE.contains(&&**code) => {
                 Contact::NoResponse
@@ -117,9 +114,13 @@ pub struct Reply {
     pub code: serde_json::Value,
     /// The protocol-level error, if any.
     pub error: Option<String>,
-    /// Whether it is from gRPC, which has the name of its status in `code`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_grpc: bool,
+    /// What its status or code means.
+    pub kind: StatusKind,
+    /// What its body is.
+    pub format: Format,
+    /// The messages of a stream, which then has no `json`.
+    #[serde(skip)]
+    pub messages: Option<Vec<serde_json::Value>>,
     /// Whether the response ended only because the connection closed, so that a crash may have cut it short.
     #[serde(skip)]
     pub unframed: bool,
@@ -135,6 +136,55 @@ pub struct Reply {
     /// Who responded to a request outside the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub responder: Option<Box<Responder>>,
+}
+
+/// What a status or an error code means, in every protocol that has such a one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StatusKind {
+    /// A success, or an error without a shared meaning.
+    #[default]
+    Other,
+    /// There is no such thing.
+    NotFound,
+    /// It no longer exists.
+    Gone,
+    /// The request conflicts with the current state.
+    Conflict,
+    /// A precondition failed, so the request had no effect.
+    PreconditionFailed,
+    /// Somebody else holds a lock.
+    Locked,
+    /// The login was not accepted.
+    Denied,
+    /// The server cannot serve for the moment.
+    Busy,
+    /// The server stopped waiting, and may still carry out the request.
+    Pending,
+    /// The operation's pattern does not match the text.
+    Unmatched,
+}
+
+impl StatusKind {
+    /// Whether it means "not now", whatever the body says.
+    pub fn is_temporary(self) -> bool {
+        matches!(self, Self::Locked | Self::Busy | Self::Pending)
+    }
+}
+
+/// What the body of a response is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Format {
+    /// Only a result: the protocol itself marks every error.
+    #[default]
+    Value,
+    /// Any text, which may be JSON.
+    Document,
+    /// A typed message, whose unset fields have defaults. An error has no message.
+    Message,
+    /// Text that only the operation's pattern can classify.
+    Text,
+    /// A command's output.
+    Output,
 }
 
 /// The rows of an SQL result.
@@ -212,6 +262,10 @@ impl Reply {
     pub fn summary_line(&self, longest: usize) -> String {
         let text = abbreviate(&self.text, longest);
         match (self.status, &self.error) {
+            (code, Some(stderr)) if self.format == Format::Output => {
+                let output = if stderr.is_empty() { text } else { stderr.clone() };
+                format!("exit code {code} {output}").trim_end().to_owned()
+            }
             (0, Some(error)) if text.is_empty() || *error == text => error.clone(),
             (0, Some(error)) => format!("{error} {text}"),
             (0, None) => text,
@@ -311,34 +365,121 @@ pub trait Connection: Send {
 /// A protocol's constructor.
 pub type Open = fn(&Settings) -> Result<Box<dyn Connection>, String>;
 
-/// The protocols by URL scheme.
-pub const PROTOCOLS: &[(&str, Open)] = &[
-    ("grpc", grpc::open),
-    ("grpcs", grpc::open_tls),
-    ("http", http::open),
-    ("https", http::open),
-    ("mysql", sql::mysql::open),
-    ("postgres", sql::postgres::open),
-    ("redis", redis::open),
-    ("redis+sentinel", redis::open),
-    ("s3+http", http::open),
-    ("s3+https", http::open),
-    ("text", text::open),
-    ("zookeeper", zookeeper::open),
-];
+/// What a protocol can do. Its module declares this, and nothing else asks for a protocol by its name.
+#[derive(Clone, Copy)]
+pub struct Protocol {
+    /// The scheme of its URLs.
+    pub scheme: &'static str,
+    /// Opens one client's connections.
+    pub open: Open,
+    /// Keeps each value that a script's template inserted within one argument or string of the request.
+    pub quote: fn(&str) -> String,
+    /// The keys of a system file that belong to it.
+    pub keys: &'static [&'static str],
+    /// Finds the mistakes in a file's requests, each with its line, or 0 if that is not known.
+    pub check: fn(&SystemFile) -> Vec<(usize, String)>,
+    /// Whether its requests have headers.
+    pub has_headers: bool,
+    /// Whether a client keeps its connection between requests.
+    pub keeps_connections: bool,
+    /// Whether every request goes to the leader, whichever node it is for.
+    pub follows_leader: bool,
+    /// Whether it can hold this transaction open between its statements.
+    pub can_pause: fn(&str) -> bool,
+    /// Whether a request to a URL can share a connection with other clients; `None` if none can.
+    pub can_pipeline: Option<fn(&str, &str) -> bool>,
+}
 
-/// The protocol of this name.
-///
-/// # Errors
-/// If it is not built in. The message lists those that are.
-pub fn find_by_name(name: &str) -> Result<Open, String> {
-    let known = PROTOCOLS.iter().find(|(one, _)| *one == name);
-    known.map(|(_, open)| *open).ok_or_else(|| {
-        let names: Vec<&str> = PROTOCOLS.iter().map(|(name, _)| *name).collect();
-        format!(
-            "unknown protocol {name}://; expected one of: {}\n\
-             hint: for another protocol, write a driver and add under [client]: driver = \"python3 driver.py\"",
-            names.join(", ")
-        )
-    })
+impl Protocol {
+    /// A protocol without any of the optional capabilities.
+    const fn new(scheme: &'static str, open: Open) -> Self {
+        Protocol {
+            scheme,
+            open,
+            quote: unprotect,
+            keys: &[],
+            check: |_| Vec::new(),
+            has_headers: false,
+            keeps_connections: true,
+            follows_leader: false,
+            can_pause: |_| false,
+            can_pipeline: None,
+        }
+    }
+
+    /// The protocol with this scheme.
+    ///
+    /// # Errors
+    /// If it is not built in. The message lists those that are.
+    pub fn find(scheme: &str) -> Result<Protocol, String> {
+        protocols().find(|one| one.scheme == scheme).ok_or_else(|| {
+            format!(
+                "unknown protocol {scheme}://; expected one of: {}\n\
+                 hint: for another protocol, write a driver and add under [client]: driver = \"python3 driver.py\"",
+                Vec::from_iter(protocols().map(|one| one.scheme)).join(", ")
+            )
+        })
+    }
+
+    /// The protocol of a file's clients, if it is built in and depends on nothing but the settings.
+    pub fn of(system_file: &SystemFile) -> Option<Protocol> {
+        Self::find(&system_file.client_scheme()?).ok()
+    }
+}
+
+fn protocols() -> impl Iterator<Item = Protocol> {
+    let modules = [
+        grpc::PROTOCOLS,
+        http::PROTOCOLS,
+        sql::PROTOCOLS,
+        redis::PROTOCOLS,
+        text::PROTOCOLS,
+        zookeeper::PROTOCOLS,
+    ];
+    modules.into_iter().flatten().copied()
+}
+
+/// [`Protocol::quote`] for requests that are split into words as in a shell.
+fn quote_words(request: &str) -> String {
+    let words = split_command(request).ok();
+    let joined = words.and_then(|words| shlex::try_join(words.iter().map(String::as_str)).ok());
+    joined.unwrap_or_else(|| unprotect(request))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_stays_one_argument_or_string_in_each_protocol() {
+        let quote = |scheme, request: &str| (Protocol::find(scheme).unwrap().quote)(request);
+        let value = perjury_system_file::protect("a b'c\\");
+        let echo = quote("redis", &format!("ECHO {value}"));
+        assert_eq!(shlex::split(&echo).unwrap(), ["ECHO", "a b'c\\"]);
+        let select = format!("SELECT '{value}'");
+        assert_eq!(quote("postgres", &select), r"SELECT 'a b''c\'");
+        assert_eq!(quote("mysql", &select), r"SELECT 'a b''c\\'");
+    }
+
+    #[test]
+    fn a_file_cannot_use_what_its_protocol_lacks() {
+        for (node, client, expected) in [
+            (
+                "",
+                "url = 'redis://a'\nread = { request = 'GET a', headers = { A = '1' } }",
+                "has none",
+            ),
+            (
+                "ready = 'client: PING'",
+                "url = 'redis+sentinel://a/b'",
+                "would go to the leader",
+            ),
+            ("", "url = 'redis://a'\nprompt = '>'", "begins with text://"),
+        ] {
+            let text = format!("[node]\nstart = 'x'\n{node}\n[client]\n{client}");
+            let file = SystemFile::parse_cluster("x.toml", ".".as_ref(), &text, &Default::default()).unwrap();
+            let problems = validate(&file).expect_err(client).to_string();
+            assert!(problems.contains(expected), "{problems}");
+        }
+    }
 }

@@ -1,9 +1,12 @@
 //! TCP connections with a deadline, for gRPC and text lines.
 
 use std::io::{self, ErrorKind};
+use std::net::Shutdown;
+use std::sync::LazyLock;
+use std::time::Duration;
 
 use tokio::net::TcpStream;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::{Instant, timeout_at};
 
 pub(super) fn runtime() -> Result<Runtime, String> {
@@ -17,6 +20,33 @@ pub(super) async fn connect(address: &str) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     Ok(stream)
+}
+
+/// Closes a connection without a reset, which the kernel would send for any data that is not read. So a background thread reads
+/// until the server closes its side too, or until the limit.
+pub fn close(stream: std::net::TcpStream, limit: Duration) {
+    static READER: LazyLock<Option<Handle>> = LazyLock::new(|| {
+        let runtime = runtime().ok()?;
+        let handle = runtime.handle().clone();
+        std::thread::spawn(move || runtime.block_on(std::future::pending::<()>()));
+        Some(handle)
+    });
+    // This fails if the server has reset the connection.
+    if let (Some(reader), Ok(()), Ok(())) = (
+        &*READER,
+        stream.shutdown(Shutdown::Write),
+        stream.set_nonblocking(true),
+    ) {
+        reader.spawn(async move {
+            let mut stream = TcpStream::from_std(stream)?;
+            before(
+                Instant::now() + limit,
+                tokio::io::copy(&mut stream, &mut tokio::io::sink()),
+            )
+            .await
+            .map_err(io::Error::other)
+        });
+    }
 }
 
 /// Runs a step until the deadline. The error is as the history has it.

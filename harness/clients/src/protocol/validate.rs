@@ -2,16 +2,15 @@
 //!
 //! This is not part of parsing, because a stored run has to open without its `.proto` files.
 
-use super::{grpc, text};
-use perjury_system_file::{CLIENT_PREFIX, LocatedTemplate, Problems, RequestTemplate, SystemFile};
+use super::{Protocol, protocols};
+use perjury_system_file::{LocatedTemplate, Problems, RequestTemplate, SystemFile};
 
-/// Checks the keys and requests of gRPC and text lines.
+/// Checks the keys and requests that depend on the protocol.
 ///
 /// # Errors
 /// Returns all mistakes in them.
 pub fn validate(system_file: &SystemFile) -> Result<(), Problems> {
-    let scheme = system_file.client_scheme().unwrap_or_default();
-    let (is_grpc, is_text) = (matches!(&*scheme, "grpc" | "grpcs"), scheme == "text");
+    let protocol = Protocol::of(system_file);
     let keys = system_file
         .clients
         .protocol
@@ -21,22 +20,30 @@ pub fn validate(system_file: &SystemFile) -> Result<(), Problems> {
     let patterns = operations(system_file).filter(|request| request.response.is_some());
     let mut problems = Vec::new();
     for (key, line) in keys.chain(patterns.map(|request| ("response", request.text.line))) {
-        let (needed, applies) = if key.starts_with("proto") {
-            ("grpc", is_grpc)
-        } else {
-            ("text", is_text)
-        };
-        if !applies {
-            problems.push((
-                line,
-                format!("`{key}` needs a `url` under [client] that begins with {needed}://"),
-            ));
+        if let Some(owner) = protocols().find(|one| one.keys.contains(&key))
+            && !protocol.is_some_and(|own| own.keys.contains(&key))
+        {
+            let what = format!(
+                "`{key}` needs a `url` under [client] that begins with {}://",
+                owner.scheme
+            );
+            problems.push((line, what));
         }
     }
-    if is_grpc {
-        problems.extend(grpc::check(system_file));
-    } else if is_text {
-        problems.extend(text::check(system_file));
+    if let Some(protocol) = protocol {
+        let headers = operations(system_file).flat_map(|request| &request.headers);
+        for (_, text) in headers.filter(|_| !protocol.has_headers) {
+            problems.push((
+                text.line,
+                format!("the request has headers, but {}:// has none", protocol.scheme),
+            ));
+        }
+        for query in queries(system_file).filter(|_| protocol.follows_leader) {
+            let what =
+                "would go to the leader, because of `url`\nhint: use a command with the node's own address";
+            problems.push((query.text.line, format!("`{}` {what}", query.text.key)));
+        }
+        problems.extend((protocol.check)(system_file));
     }
     problems.dedup();
     if problems.is_empty() {
@@ -65,15 +72,15 @@ pub(super) fn queries(system_file: &SystemFile) -> impl Iterator<Item = &Request
             .flatten()
             .chain(group.data_checks())
     });
-    requests.filter(|request| is_for_client(&request.text))
+    requests.filter(|request| request.text.template.line().is_for_client())
 }
 
 /// `setup`, and the lines of faults that use the clients' protocol.
 pub(super) fn scripts(system_file: &SystemFile) -> impl Iterator<Item = &LocatedTemplate> {
-    let lines = system_file.script_lines().filter(|line| is_for_client(line));
-    lines.chain(&system_file.clients.setup)
-}
-
-fn is_for_client(text: &LocatedTemplate) -> bool {
-    text.template.source().trim_start().starts_with(CLIENT_PREFIX)
+    let lines = system_file
+        .script_lines()
+        .filter(|line| line.template.line().is_for_client());
+    lines
+        .chain(&system_file.clients.setup)
+        .chain(&system_file.clients.renew_login)
 }

@@ -10,7 +10,7 @@ use perjury_workloads::{Gap, GapKind};
 use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::{allows_fault, maintenance_faults};
-use perjury_system_file::{SystemFile, is_request};
+use perjury_system_file::SystemFile;
 
 /// A restart runs at most this many maintenance faults, so that its cost does not grow with the file.
 const MAX_MAINTENANCE: usize = 3;
@@ -79,7 +79,7 @@ pub fn unfinished(system_file: &SystemFile, faults: &[FaultRecord], crash_ns: u6
             && fault.healed_at.is_some_and(|at| at < crash_ns)
     };
     let tables = system_file.faults.iter().filter(|table| {
-        !matches!(&*table.action, [line] if is_request(line))
+        !matches!(&*table.action, [line] if line.template.line().is_request())
             && faults
                 .iter()
                 .any(|fault| fault.kind == *table.name && is_unfinished(fault))

@@ -11,12 +11,15 @@ use super::routes::{Route, Routes};
 use crate::driver::{DriverConfig, Hello, Welcome};
 use crate::layout::Layout;
 use perjury_clients::client::TemplateClient;
-use perjury_clients::meaning::{Outcome, Rules};
-use perjury_clients::message::{RawExchange, Request, Response, SETUP};
+use perjury_clients::meaning::Forms;
+use perjury_clients::message::{Request, Response, SETUP};
 use perjury_clients::protocol::secrets::Secrets;
 use perjury_clients::protocol::{self, Connection, Destination, Exchange, Responder, Settings};
 use perjury_system_file::SystemFile;
 use perjury_system_file::syntax::{ACCEPTS, ASK, READ_ALL, absolute_url};
+
+/// How long a server may take to greet a connection that only tested its port.
+const GREETING_LIMIT: Duration = Duration::from_secs(10);
 
 /// State that all clients share.
 struct DriverState {
@@ -54,16 +57,19 @@ fn run() -> Result<(), String> {
         hello: 1,
         ops: shared.system_file.clients.operations.keys().cloned().collect(),
     });
+    let forms = Arc::new(Forms::default());
     let mut clients: HashMap<usize, mpsc::Sender<(Arc<DriverState>, Request)>> = HashMap::new();
     while let Some(line) = line() {
         let request: Request = serde_json::from_str(&line).map_err(|error| format!("{line}: {error}"))?;
-        if request.setup.len() > config.layout.from_setup.len() {
+        if request.setup.len() >= config.layout.from_setup.len() && request.setup != config.layout.from_setup
+        {
             config.layout.from_setup.clone_from(&request.setup);
             shared = Arc::new(prepare(&config)?);
         }
         let client = clients.entry(request.client).or_insert_with(|| {
             let (orders, inbox) = mpsc::channel();
-            std::thread::spawn(move || serve_client(&inbox));
+            let forms = Arc::clone(&forms);
+            std::thread::spawn(move || serve_client(&inbox, &forms));
             orders
         });
         // The client's thread runs until its sender is dropped.
@@ -108,7 +114,7 @@ fn prepare(config: &DriverConfig) -> Result<DriverState, String> {
     }
     let routes = Routes::new(&system_file, &config.layout)?;
     Ok(DriverState {
-        protocol: protocol::find_by_name(&routes.scheme)?,
+        protocol: protocol::Protocol::find(&routes.scheme)?.open,
         system_file,
         layout: config.layout.clone(),
         routes,
@@ -127,7 +133,7 @@ fn write_message(message: &impl serde::Serialize) {
 }
 
 /// Performs one client's operations in order.
-fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>) {
+fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>, forms: &Forms) {
     let mut connection: Option<Box<dyn Connection>> = None;
     let mut http: Option<Box<dyn Connection>> = None;
     for (shared, request) in inbox {
@@ -159,7 +165,9 @@ fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>) {
                 };
                 connection.set_pipeline(request.connection);
                 if request.f == SETUP {
-                    return set_up(&shared.system_file, &request, to, connection);
+                    let got =
+                        connection.exchange(to, &request.key, Duration::from_millis(request.timeout_ms));
+                    return Response::of_exchange(request.key.clone(), got);
                 }
                 if request.f == READ_ALL {
                     let url = request.value.as_str().unwrap_or(&to.url).to_owned();
@@ -175,6 +183,8 @@ fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>) {
                     context,
                     to,
                     raw: request.raw,
+                    forms,
+                    secrets: &shared.settings.secrets,
                 };
                 let mut response = asker.carry_out(&request, connection);
                 let node = shared
@@ -235,32 +245,7 @@ fn read_all(
             is_redirected: last != first && !last.starts_with(&format!("{first}:")),
         }));
     }
-    let sent = request.key.clone();
-    Response {
-        ok: true,
-        raw: vec![RawExchange { sent, got }],
-        ..Response::default()
-    }
-}
-
-/// Runs one line of the client `setup`.
-fn set_up(
-    system_file: &SystemFile,
-    request: &Request,
-    to: &Destination,
-    connection: &mut dyn Connection,
-) -> Response {
-    let limit = Duration::from_millis(request.timeout_ms);
-    let got = connection.exchange(to, &request.key, limit);
-    let response = match Rules::new(system_file, SETUP).classify(&got) {
-        Outcome::Failed(why) | Outcome::Indeterminate(why) | Outcome::Unreadable(why) => not_sent(why),
-        success => success.into_response(),
-    };
-    let sent = request.key.clone();
-    Response {
-        raw: vec![RawExchange { sent, got }],
-        ..response
-    }
+    Response::of_exchange(request.key.clone(), got)
 }
 
 /// Checks whether an address accepts connections.
@@ -279,10 +264,13 @@ fn is_listening(request: &Request) -> Response {
             })
         });
     match connected {
-        Ok(_) => Response {
-            ok: true,
-            ..Response::default()
-        },
+        Ok(stream) => {
+            protocol::tcp::close(stream, GREETING_LIMIT);
+            Response {
+                ok: true,
+                ..Response::default()
+            }
+        }
         Err(why) => not_sent(why),
     }
 }

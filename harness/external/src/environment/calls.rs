@@ -182,6 +182,7 @@ impl ExternalCluster {
             request.delivery = self
                 .deliveries
                 .choose(&self.system_file, &request, self.procedures.is_ending);
+            self.sessions.number(&self.system_file, &mut request);
         }
         if let Some(size) = self.deliveries.driver_value_size(&self.system_file) {
             for argument in [&mut request.value, &mut request.old, &mut request.new] {
@@ -208,6 +209,14 @@ impl ExternalCluster {
             if let Some(node) = responder.or(recipient).filter(|_| response.ok) {
                 self.resend_after_restart(node);
             }
+            if let Some(node) = recipient {
+                self.check_login(node, &response);
+            }
+            self.sessions.on_response(&response);
+            if &*call.key == PROBE_KEY {
+                self.forms.count_probe(&response);
+            }
+            let form = response.details.as_ref().and_then(|details| details.form);
             let contact = match response.responded {
                 Some(true) if response.temporary => Contact::Busy,
                 Some(true) => Contact::Responded,
@@ -220,6 +229,7 @@ impl ExternalCluster {
                 contact,
                 is_unreadable: answer.is_err(),
                 variant,
+                form,
             };
             let answer = answer.unwrap_or_else(|unreadable| self.count_unreadable(&call, unreadable));
             let answer = self.secrets.mask_answer(&call, answer);

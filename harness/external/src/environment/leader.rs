@@ -3,17 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use minijinja::Value;
 use perjury_nemesis::Node;
 use perjury_runner::ClusterView;
 
 use super::programs::Programs;
-use super::queries::{Querier, QueryPurpose, run_exchange};
+use super::queries::{Querier, QueryPurpose, result_of};
 use crate::layout::Layout;
-use perjury_clients::meaning::answer_context;
+use perjury_clients::meaning::Purpose;
 use perjury_clients::message::Response;
-use perjury_clients::protocol::{Exchange, Reply};
-use perjury_system_file::{SystemFile, is_true, text_of};
+use perjury_clients::protocol::{Exchange, Reply, json};
+use perjury_system_file::SystemFile;
 
 /// How often each node is queried.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -117,26 +116,23 @@ impl Leaders {
         let Some(query) = &system_file.groups[group].leader else {
             return;
         };
-        let reply = match run_exchange(response) {
-            _ if query.is_for_driver() && response.ok => {
-                &Reply::of_values(std::slice::from_ref(&response.value))
-            }
-            // An expression such as `not json.leader_hint` would hold for a gRPC error.
-            Exchange::Answered(reply) if !reply.is_grpc || reply.error.is_none() => reply,
-            _ => {
-                self.votes.remove(&index);
-                return;
-            }
+        let response = match query.is_for_driver() && response.ok {
+            true => &Response::of_exchange(
+                String::new(),
+                Exchange::Answered(Reply::of_values(std::slice::from_ref(&response.value))),
+            ),
+            false => response,
         };
-        let value = match &query.meaning {
-            Some(meaning) => meaning.evaluate(&answer_context(reply)).unwrap_or_default(),
-            // Without an expression, the exit code or the output is the result.
-            None if reply.error.is_some() => Value::from(false),
-            None if reply.text.trim().is_empty() => Value::from(!query.is_for_driver()),
-            None => Value::from(reply.text.trim()),
-        };
-        let leads_itself = is_true(&value) && matches!(&*text_of(&value), "true" | "True" | "yes" | "1");
-        let named = node_named(layout, &text_of(&value)).or(leads_itself.then_some(node));
+        if response.reply().is_none() {
+            self.votes.remove(&index);
+            return;
+        }
+        let result = result_of(Purpose::Leader, query, response).unwrap_or_default();
+        // Without an expression, a success without output says yes.
+        let leads_itself = result == "" && query.meaning.is_none() && !query.is_for_driver();
+        let word = json::text_of(&result);
+        let leads_itself = leads_itself || matches!(&*word, "true" | "True" | "yes" | "1");
+        let named = node_named(layout, &word).or(leads_itself.then_some(node));
         self.record(index, node, named);
     }
 

@@ -11,8 +11,10 @@ use perjury_runner::{FaultEffect, Input};
 use serde_json::Value as Json;
 
 use super::ExternalCluster;
-use super::queries::{QueryPurpose, is_affirmative, text_of_answer};
+use super::queries::{QueryPurpose, result_of};
+use perjury_clients::meaning::Purpose;
 use perjury_clients::message::{Delivery, Request, Response};
+use perjury_clients::protocol::json;
 use perjury_engine::StartError;
 use perjury_system_file::DEFAULT_START_TIMEOUT;
 
@@ -68,8 +70,28 @@ impl ExternalCluster {
         delivery: Delivery,
         limit: Duration,
     ) -> Result<Response, StartError> {
+        let response = self.send_operation_once(node, (f, key), arguments.clone(), delivery, limit)?;
+        if let Some(id) = self.check_login(self.layout.client_node(&self.system_file, node), &response) {
+            let login = self.wait_for(id)?;
+            let is_denied = response.details.as_ref().is_some_and(|details| details.is_denied);
+            if self.on_login(&login) && is_denied {
+                return self.send_operation_once(node, (f, key), arguments, delivery, limit);
+            }
+        }
+        Ok(response)
+    }
+
+    fn send_operation_once(
+        &mut self,
+        node: Node,
+        (f, key): (&str, &str),
+        arguments: [Json; 3],
+        delivery: Delivery,
+        limit: Duration,
+    ) -> Result<Response, StartError> {
         let [value, old, new] = arguments;
-        let request = Request {
+        let mut request = Request {
+            session: None,
             connection: None,
             request_id: self.new_request_id(f),
             id: self.queries.register(QueryPurpose::Waited),
@@ -87,6 +109,7 @@ impl ExternalCluster {
             setup: self.layout.from_setup.clone(),
             delivery,
         };
+        self.sessions.number(&self.system_file, &mut request);
         let driver = self.clients.as_mut().unwrap_or(&mut self.built_in_driver);
         driver
             .send(&request)
@@ -103,6 +126,7 @@ impl ExternalCluster {
                 ..Response::default()
             }
         });
+        self.sessions.on_response(&response);
         response.node.get_or_insert(request.node);
         Ok(response)
     }
@@ -225,6 +249,7 @@ impl ExternalCluster {
     /// # Errors
     /// If a program does not come up.
     pub fn restart_nodes(&mut self, nodes: &[Node]) -> Result<(), StartError> {
+        self.login.on_restart(self.layout.nodes);
         let mut earlier = Vec::new();
         for group in 0..self.system_file.groups.len() {
             let mut indexes = self.programs.indexes_of_group(group);
@@ -271,7 +296,7 @@ impl ExternalCluster {
             .querier()
             .send_check(index, ready, Duration::from_secs(2), QueryPurpose::Waited)
             .map_err(StartError::new)?;
-        Ok(is_affirmative(Some(ready), &self.wait_for(id)?).is_ok())
+        Ok(result_of(Purpose::Ready, ready, &self.wait_for(id)?).is_ok())
     }
 
     /// Pauses or resumes a node.
@@ -338,7 +363,10 @@ impl ExternalCluster {
                     .querier()
                     .send_check(index, query, Duration::from_secs(5), QueryPurpose::Waited)
                 {
-                    Ok(id) => text_of_answer(query, &self.wait_for(id)?),
+                    Ok(id) => result_of(Purpose::Version, query, &self.wait_for(id)?).and_then(|result| {
+                        let line = json::text_of(&result).trim().lines().next().map(str::to_owned);
+                        line.ok_or_else(|| "the result is empty".to_owned())
+                    }),
                     Err(problem) => Err(problem),
                 };
             match text.map(|text| sanitize(&self.secrets.redact(&text), MAX_VERSION_CHARS)) {

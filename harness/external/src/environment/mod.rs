@@ -12,6 +12,7 @@ mod failpoints;
 mod faults;
 mod inspection;
 mod leader;
+mod login;
 mod logs;
 mod manual;
 mod node_data;
@@ -29,6 +30,7 @@ mod resends;
 mod responses;
 mod restart;
 mod run;
+mod sessions;
 mod setup;
 mod shared_disk;
 mod start;
@@ -45,6 +47,7 @@ use perjury_nemesis::Node;
 use perjury_results::failpoints::HitsByKind;
 use perjury_runner::HarnessErrorKind;
 use perjury_verdict::DiskConflictKind;
+use perjury_verdict::responses::SeenForm;
 
 use super::data_paths;
 use super::driver::{Driver, DriverOutput, EmbeddedDriver, SendRequest};
@@ -202,6 +205,9 @@ pub struct ExternalCluster {
     old_data: old_data::OldDataCheck,
     outside_files: outside_files::OutsideFiles,
     responses: calls::ResponseState,
+    forms: responses::FormLog,
+    login: login::Login,
+    sessions: sessions::Sessions,
     /// Set while the disks are recorded.
     outside_watch: Option<outside_state::Watch>,
     /// Set if it starts on an image.
@@ -332,11 +338,14 @@ impl ExternalCluster {
             workload: workload.clone(),
             system_file: None,
         };
+        let forms = responses::FormLog::default();
         let on_output = |what: &'static str| {
+            let forms = forms.clone();
             let (sender, secrets, kills) = (sender.clone(), Arc::clone(&secrets), programs.kills.clone());
             move |output| {
                 let event = match output {
-                    DriverOutput::Answer(response) => {
+                    DriverOutput::Answer(mut response) => {
+                        forms.record(&mut response);
                         LoopEvent::Answered(responses::screen(response, &secrets, &kills))
                     }
                     DriverOutput::Silent(why) => LoopEvent::Silent {
@@ -437,6 +446,9 @@ impl ExternalCluster {
             leaders: Leaders::default(),
             readiness: Default::default(),
             responses: Default::default(),
+            forms,
+            login: Default::default(),
+            sessions: Default::default(),
             outside_watch: None,
             resumption: None,
             began: Instant::now(),
@@ -450,6 +462,11 @@ impl ExternalCluster {
         lines
             .map(|(name, line)| (name, self.secrets.redact(&line)))
             .collect()
+    }
+
+    /// The forms of the responses to operations so far.
+    pub fn forms(&self) -> Vec<SeenForm> {
+        self.forms.all()
     }
 
     /// The credentials of this run.

@@ -205,7 +205,7 @@ impl ExternalCluster {
         };
         let timeout_ms = check.probe.timeout_ms.max(LEAST_TIMEOUT_MS);
         let id = self.queries.register(QueryPurpose::Waited);
-        self.send_to_clients(Request {
+        let mut request = Request {
             id,
             f: f.to_owned(),
             request_id: self.new_request_id(f),
@@ -213,7 +213,9 @@ impl ExternalCluster {
             value: serde_json::json!(call.value),
             timeout_ms,
             ..check.probe.clone()
-        });
+        };
+        self.sessions.number(&self.system_file, &mut request);
+        self.send_to_clients(request);
         check.deadline = Instant::now() + Duration::from_millis(timeout_ms) + GRACE;
         self.old_data.running.insert(id, check);
     }

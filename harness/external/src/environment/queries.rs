@@ -14,14 +14,13 @@ use super::LoopEvent;
 use super::programs::Programs;
 use crate::driver::Driver;
 use crate::layout::Layout;
-use perjury_clients::meaning::answer_context;
-use perjury_clients::message::{LEADER, RawExchange, Request, Response};
+use perjury_clients::meaning::{Purpose, Rules};
+use perjury_clients::message::{LEADER, Request, Response};
 use perjury_clients::protocol::secrets::Secrets;
-use perjury_clients::protocol::{Exchange, Reply};
-use perjury_system_file::syntax::{ACCEPTS, ASK, READ_ALL, is_http};
-use perjury_system_file::{
-    CLIENT_PREFIX, RequestTemplate, SystemFile, is_true, split_command, text_of, unprotect,
-};
+use perjury_clients::protocol::{Exchange, Format, Reply};
+use perjury_system_file::syntax::{ACCEPTS, ASK, Line, READ_ALL};
+use perjury_system_file::{RequestTemplate, SystemFile, split_command, unprotect};
+use serde_json::Value as Json;
 
 /// Query ids are above those of client attempts. Drivers see them too, and may parse them as floats.
 pub(super) const FIRST_QUERY_ID: u64 = 1 << 52;
@@ -48,6 +47,8 @@ pub(super) enum QueryPurpose {
     Ready { index: usize },
     /// Whether a restarted program is listening, which completes a heal.
     Listens { index: usize },
+    /// The request of `renew_login`.
+    Login,
     /// A procedure's thread waits for the response.
     Procedure,
     /// The same for a check of a node's data.
@@ -177,6 +178,7 @@ impl Querier<'_> {
         let id = self.queries.register(purpose);
         // A client handles one request at a time, and a fault's request may hang.
         let client = match purpose {
+            QueryPurpose::Login => FIRST_QUERY_CLIENT - 1,
             _ if purpose.has_thread() => FIRST_PROCEDURE_CLIENT + self.queries.free_client(id),
             _ => FIRST_QUERY_CLIENT + index,
         };
@@ -236,7 +238,7 @@ impl Querier<'_> {
         is_check: bool,
     ) -> Result<u64, String> {
         let process = &self.programs.get(index).process;
-        if is_http(line) {
+        if Line::parse(line).is_http() {
             let port = self.system_file.groups[process.group].main_port();
             let file = self.system_file;
             let is_tls = file.clients.insecure
@@ -303,6 +305,7 @@ impl Querier<'_> {
                     json: serde_json::from_str(&text).unwrap_or_default(),
                     error: (code != 0).then(|| stderr.trim().to_owned()),
                     text,
+                    format: Format::Output,
                     ..Reply::default()
                 }),
                 None if interrupted => Exchange::Unknown(KILLED_WITH_DISK.to_owned()),
@@ -361,20 +364,16 @@ impl Querier<'_> {
             timeout_ms: limit.as_millis() as u64,
             ..Request::default()
         };
-        match line
-            .trim()
-            .strip_prefix(CLIENT_PREFIX)
-            .zip(self.system_file.clients.url.as_ref())
-        {
+        match (Line::parse(&line), &self.system_file.clients.url) {
             _ if action.is_for_driver() => request.f = LEADER.to_owned(),
-            Some((statement, url)) => {
+            (Line::Client(statement), Some(url)) => {
                 // It goes to the node itself, even if clients go to the leader or through the relay.
                 let context = self.layout.client_context(self.system_file, node, Some(node));
                 request.value = self.system_file.render(url, &context)?.trim().into();
                 request.leader = Some(node.to_string());
-                (request.f, request.key) = (READ_ALL.to_owned(), unprotect(statement.trim()));
+                (request.f, request.key) = (READ_ALL.to_owned(), unprotect(statement));
             }
-            None => return self.send_line_or_check(index, line.trim(), limit, purpose, true),
+            _ => return self.send_line_or_check(index, line.trim(), limit, purpose, true),
         }
         Ok(self.send_query(index, purpose, request))
     }
@@ -383,54 +382,16 @@ impl Querier<'_> {
 fn to_response(id: u64, sent: String, got: Exchange) -> Response {
     Response {
         id,
-        ok: true,
-        raw: vec![RawExchange { sent, got }],
-        ..Response::default()
+        ..Response::of_exchange(sent, got)
     }
 }
 
-/// Checks a query's response with the action's expression, or else for an error. `Err` has the reason.
-pub(super) fn is_affirmative(action: Option<&RequestTemplate>, response: &Response) -> Result<(), String> {
-    match run_exchange(response) {
-        Exchange::Answered(reply) => match action.and_then(|action| action.meaning.as_ref()) {
-            // A gRPC error has no message, so `json.leader != 0` would hold.
-            Some(meaning)
-                if reply.is_grpc
-                    && reply.error.is_some()
-                    && meaning.names().iter().all(|name| name == "json") =>
-            {
-                is_affirmative(None, response)
-            }
-            Some(meaning) => match meaning.evaluate(&answer_context(reply)) {
-                Ok(value) if is_true(&value) => Ok(()),
-                Ok(value) => Err(format!("{} is {value}", meaning.source())),
-                Err(why) => Err(why),
-            },
-            None => match &reply.error {
-                None => Ok(()),
-                Some(error) if error.is_empty() => Err(format!("exit code {}", reply.status)),
-                Some(error) => Err(format!("{error} {}", reply.text.trim()).trim_end().to_owned()),
-            },
-        },
-        Exchange::NotDone(why) | Exchange::Unknown(why) => Err(response.fail.as_ref().unwrap_or(why).clone()),
-    }
-}
-
-/// The first line of a node's response, or of the value of the action's expression.
-pub(super) fn text_of_answer(action: &RequestTemplate, response: &Response) -> Result<String, String> {
-    is_affirmative(None, response)?;
-    let text = match (run_exchange(response), &action.meaning) {
-        (Exchange::Answered(reply), Some(meaning)) => text_of(&meaning.evaluate(&answer_context(reply))?),
-        (Exchange::Answered(reply), None) => reply.text.clone(),
-        _ => String::new(),
-    };
-    let line = text.trim().lines().next();
-    line.map(str::to_owned)
-        .ok_or_else(|| "the result is empty".to_owned())
-}
-
-/// The raw result of an HTTP or command query.
-pub(super) fn run_exchange(response: &Response) -> &Exchange {
-    static NOTHING: Exchange = Exchange::Unknown(String::new());
-    response.raw.last().map_or(&NOTHING, |raw| &raw.got)
+/// The result of `ready`, `leader` or `version`, or why there is none.
+pub(super) fn result_of(
+    purpose: Purpose,
+    query: &RequestTemplate,
+    response: &Response,
+) -> Result<Json, String> {
+    let rules = Rules::of_query(purpose, query.meaning.as_ref());
+    rules.interpret(&response.exchange()).outcome.into_result()
 }

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use perjury_engine::event_loop::Inbox;
 use perjury_runner::Input;
 
-use super::queries::{Querier, QueryPurpose, is_affirmative};
+use super::queries::{Querier, QueryPurpose, result_of};
 use crate::layout::Layout;
+use perjury_clients::meaning::Purpose;
 use perjury_clients::message::Response;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -64,7 +65,8 @@ impl Readiness {
 
     pub fn record(&mut self, querier: &Querier<'_>, index: usize, response: &Response) -> Option<Input> {
         let result = match &querier.system_file.groups[querier.layout.processes[index].group].ready {
-            Some(ready) => is_affirmative(Some(ready), response)
+            Some(ready) => result_of(Purpose::Ready, ready, response)
+                .map(drop)
                 .map_err(|why| format!("`ready` failed: {}", querier.secrets.redact(&why))),
             None if response.ok => Ok(()),
             None => Err("it is not listening".to_owned()),

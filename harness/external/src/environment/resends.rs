@@ -29,6 +29,7 @@ impl ExternalCluster {
         for index in 0..self.layout.processes.len() {
             if std::mem::take(&mut self.programs.get_mut(index).has_restarted) {
                 let node = self.programs.get(index).process.node;
+                self.login.on_restart(self.layout.nodes);
                 self.resends
                     .on_restart(Some(node).filter(|node| self.serves_clients(*node)));
             }
@@ -58,7 +59,8 @@ impl ExternalCluster {
         self.layout.client_node(&self.system_file, node) == node
     }
 
-    fn resend(&mut self, request: Request, reason: &str) {
+    fn resend(&mut self, mut request: Request, reason: &str) {
+        request.setup.clone_from(&self.layout.from_setup);
         // The history has one operation, so only this log can explain a duplicate.
         let Request { f, key, node, .. } = &request;
         let value = if request.new.is_null() {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use perjury_clients::message::{CONNECTION_REFUSED, NO_LEADER, PRECONDITION, Response};
 use perjury_clients::protocol::secrets::Secrets;
+use perjury_verdict::responses::SeenForm;
 
 /// When programs were killed, for the threads that read responses.
 #[derive(Clone, Debug, Default)]
@@ -36,6 +37,49 @@ impl Kills {
     fn any_since(&self, since: SystemTime) -> bool {
         let times = self.times();
         !times.under_way.is_empty() || times.last_finished >= Some(since)
+    }
+}
+
+/// The forms of the responses by their numbers, for the threads that read responses. Only one of them describes each form.
+#[derive(Clone, Debug, Default)]
+pub(super) struct FormLog(Arc<Mutex<Vec<SeenForm>>>);
+
+impl FormLog {
+    fn update(&self, response: &Response, change: impl FnOnce(&mut SeenForm)) {
+        let Some(number) = response
+            .details
+            .as_ref()
+            .and_then(|details| details.form)
+            .map(usize::from)
+        else {
+            return;
+        };
+        let mut forms = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if forms.len() <= number {
+            forms.resize_with(number + 1, SeenForm::default);
+        }
+        change(&mut forms[number]);
+    }
+
+    pub fn record(&self, response: &mut Response) {
+        let new = response
+            .details
+            .as_mut()
+            .and_then(|details| details.new_form.take());
+        self.update(response, |seen| {
+            seen.count += 1;
+            if let Some(form) = new {
+                seen.form = *form;
+            }
+        });
+    }
+
+    pub fn count_probe(&self, response: &Response) {
+        self.update(response, |seen| seen.probes += 1);
+    }
+
+    pub fn all(&self) -> Vec<SeenForm> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 

@@ -13,6 +13,7 @@ use perjury_runner::{
 use perjury_verdict::DiskConflictKind;
 
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
+use super::sessions::Sessions;
 use super::{ExternalCluster, LoopEvent, calls, leader, readiness};
 use perjury_clients::message::Request;
 
@@ -37,6 +38,10 @@ impl ExternalCluster {
         if self.programs.instrumentation.recording.is_some() {
             self.watch_outside_state();
         }
+        if self.resumption.is_some() {
+            self.login.on_restart(self.layout.nodes);
+            self.sessions = Sessions::resumed_at(self.start_ns());
+        }
         // Exits need a time while the loop runs. It then returns the exact one.
         self.began = Instant::now();
         self.began = event_loop::run(&mut self, step, listener);
@@ -47,6 +52,14 @@ impl ExternalCluster {
     pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
         let data = self.finish_data_checks(finished);
         self.responses.finish(finished);
+        finished.responses.forms.extend(self.forms());
+        finished.responses.ok = self
+            .system_file
+            .clients
+            .ok
+            .as_ref()
+            .map(|ok| self.secrets.redact(ok.source()));
+        finished.doubts.extend(self.login.doubt());
         let is_backend = |node: &Node| !self.serves_clients(*node);
         finished.test.backends = (1..=finished.test.nodes).map(Node).filter(is_backend).collect();
         for what in self.programs.failpoints.unreadable() {
@@ -108,6 +121,7 @@ impl ExternalCluster {
                     let (querier, _, readiness) = self.pollers();
                     return readiness.record(&querier, index, &response);
                 }
+                QueryPurpose::Login => drop(self.on_login(&response)),
                 QueryPurpose::Listens { index } if response.ok => self.on_listens(index),
                 QueryPurpose::Procedure | QueryPurpose::DataCheck => self.queries.deliver(response),
                 QueryPurpose::Listens { .. } | QueryPurpose::Waited => {}

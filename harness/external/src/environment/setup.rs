@@ -5,19 +5,25 @@ use std::time::{Duration, Instant};
 use perjury_nemesis::Node;
 
 use super::ExternalCluster;
-use super::queries::{QueryPurpose, run_exchange};
-use perjury_clients::meaning::answer_context;
+use super::queries::QueryPurpose;
+use perjury_clients::meaning::{Outcome, Purpose, Rules, answer_context};
 use perjury_clients::message::{NO_LEADER, Request, Response, SETUP};
-use perjury_clients::protocol::Exchange;
+use perjury_clients::protocol::{Exchange, Format, StatusKind};
 use perjury_engine::StartError;
-use perjury_system_file::syntax::is_http;
-use perjury_system_file::{LocatedTemplate, text_of};
+use perjury_system_file::syntax::Line;
+use perjury_system_file::{DEFAULT_START_TIMEOUT, LocatedTemplate, text_of};
 
 /// How long only the first node is tried. It may just be slow to start, and files rely on it going first.
 const HEAD_START: Duration = Duration::from_secs(3);
 
 /// The timeout of a request, once the spare time is used up.
 const REQUEST_LIMIT: Duration = Duration::from_secs(10);
+
+/// An error that takes this long may be the server's own timeout.
+const SLOW_ERROR: Duration = Duration::from_secs(2);
+
+/// How long a request may take effect after a prompt server error.
+const SETTLING_TIME: Duration = Duration::from_secs(5);
 
 /// The time that a `setup` may take.
 ///
@@ -26,21 +32,28 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(10);
 pub(super) struct SetupTime {
     pub deadline: Instant,
     spare: Duration,
+    /// Until when an attempt that seemed to fail may still take effect.
+    unsettled_until: Option<Instant>,
 }
 
 impl SetupTime {
     pub fn new(deadline: Instant, spare: Duration) -> Self {
-        SetupTime { deadline, spare }
+        SetupTime {
+            deadline,
+            spare,
+            unsettled_until: None,
+        }
     }
+}
 
-    /// Calls `send` with the timeout of a request.
-    fn request<T>(&mut self, send: impl FnOnce(Duration) -> T) -> T {
-        let began = Instant::now();
-        let result = send(REQUEST_LIMIT + self.spare);
-        let used = began.elapsed().saturating_sub(REQUEST_LIMIT).min(self.spare);
-        self.spare -= used;
-        self.deadline += used;
-        result
+/// How long a request with an indeterminate outcome may still take effect. `limit` is the most that is assumed.
+fn time_to_settle(exchange: &Exchange, took: Duration, limit: Duration) -> Option<Duration> {
+    match exchange {
+        Exchange::Answered(reply) if reply.format == Format::Output => None,
+        _ if took >= SLOW_ERROR => Some(limit),
+        Exchange::Answered(reply) if reply.kind == StatusKind::Pending => Some(limit),
+        Exchange::Answered(reply) if reply.status < 500 || reply.status == 503 => None,
+        _ => Some(SETTLING_TIME.min(limit)),
     }
 }
 
@@ -50,6 +63,46 @@ fn lines_of(script: &str) -> Vec<String> {
 }
 
 impl ExternalCluster {
+    /// Sends one line, for which `send` gets the timeout. After a success, waits until no earlier attempt can take effect.
+    fn attempt_setup(
+        &mut self,
+        time: &mut SetupTime,
+        is_client: bool,
+        send: impl FnOnce(&mut Self, Duration) -> Result<Response, StartError>,
+    ) -> Result<Result<(), String>, StartError> {
+        let began = Instant::now();
+        let response = send(self, REQUEST_LIMIT + time.spare)?;
+        let used = began.elapsed().saturating_sub(REQUEST_LIMIT).min(time.spare);
+        (time.spare, time.deadline) = (time.spare - used, time.deadline + used);
+        let exchange = response.exchange();
+        let outcome = Rules::of_line(&self.system_file, Purpose::Setup, is_client)
+            .interpret(&exchange)
+            .outcome;
+        if matches!(outcome, Outcome::Indeterminate(_)) {
+            let limit = self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+            let wait = time_to_settle(&exchange, began.elapsed(), limit);
+            time.unsettled_until = time.unsettled_until.max(wait.map(|wait| Instant::now() + wait));
+        }
+        if let Err(why) = outcome.into_result() {
+            return Ok(Err(why));
+        }
+        self.take_setup_values(&response, false);
+        if let Some(wait) = time
+            .unsettled_until
+            .take()
+            .and_then(|until| until.checked_duration_since(Instant::now()))
+        {
+            self.progress.note(format_args!(
+                "waiting: {} s, because an attempt at `setup` that seemed to fail may still take effect",
+                wait.as_secs() + 1
+            ));
+            // No query has this id.
+            self.wait_at_most(0, wait)?;
+            time.deadline += wait;
+        }
+        Ok(Ok(()))
+    }
+
     /// Runs the `setup` of a kind of process.
     pub(super) fn set_up_nodes(
         &mut self,
@@ -81,16 +134,17 @@ impl ExternalCluster {
             loop {
                 let (index, lines) = &scripts[current];
                 let line = &lines[position];
-                let result = match is_http(line) {
-                    true => time.request(|limit| self.run_line_within(*index, line, "setup", limit)),
-                    false => self.run_startup_line(*index, line, "setup"),
+                let command_limit = self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
+                let send = |cluster: &mut Self, limit| {
+                    let limit = if Line::parse(line).is_http() {
+                        limit
+                    } else {
+                        command_limit
+                    };
+                    cluster.send_startup_line(*index, line, "setup", limit)
                 };
-                let why = match result? {
-                    Ok(response) => {
-                        self.take_setup_values(&response);
-                        break;
-                    }
-                    Err(why) => why,
+                let Err(why) = self.attempt_setup(time, false, send)? else {
+                    break;
                 };
                 if current == 0 || reason.is_empty() {
                     reason = format!("could not be set up: {line}: {why}");
@@ -132,13 +186,17 @@ impl ExternalCluster {
             {
                 Ok(lines) if *length.get_or_insert(lines.len()) != lines.len() => String::new(),
                 Ok(lines) if lines.is_empty() => break,
-                Ok(lines) => match time.request(|limit| self.send_setup(to, leader, &lines[done], limit))? {
-                    None => {
+                Ok(lines) => {
+                    let send = |cluster: &mut Self, limit| {
+                        let id = cluster.send_client_line(to, &lines[done], limit, QueryPurpose::Waited);
+                        cluster.wait_for(id)
+                    };
+                    let Err(why) = self.attempt_setup(&mut time, true, send)? else {
                         done += 1;
                         continue;
-                    }
-                    Some(why) => format!("{}: {why}", lines[done]),
-                },
+                    };
+                    format!("{}: {why}", lines[done])
+                }
                 Err(_) if self.system_file.clients.uses_leader && leader.is_none() => NO_LEADER.to_owned(),
                 Err(why) if node == Node(1) => return Err(StartError::new(why)),
                 Err(_) => String::new(),
@@ -152,35 +210,31 @@ impl ExternalCluster {
         Ok(())
     }
 
-    /// Sends one line, and returns the error if it did not succeed.
-    fn send_setup(
+    /// Sends a line through the clients' protocol, and returns the id of the query.
+    pub(super) fn send_client_line(
         &mut self,
         node: Node,
-        leader: Option<Node>,
         line: &str,
         limit: Duration,
-    ) -> Result<Option<String>, StartError> {
+        purpose: QueryPurpose,
+    ) -> u64 {
         let request = Request {
             node: node.to_string(),
-            leader: leader.map(|leader| leader.to_string()),
+            leader: self.known_leader().map(|leader| leader.to_string()),
             f: SETUP.to_owned(),
             key: line.to_owned(),
             timeout_ms: limit.as_millis() as u64,
             ..Request::default()
         };
-        let id = self.querier().send_query(0, QueryPurpose::Waited, request);
-        let response = self.wait_for(id)?;
-        if response.ok {
-            self.take_setup_values(&response);
-        }
-        Ok((!response.ok).then(|| response.fail.unwrap_or_default()))
+        self.querier().send_query(0, purpose, request)
     }
 
-    /// Gives each entry of `from_setup` the first value that its expression finds.
-    fn take_setup_values(&mut self, response: &Response) {
-        let Exchange::Answered(reply) = run_exchange(response) else {
-            return;
+    /// Gives each entry of `from_setup` the first value that its expression finds, or a new one. Returns whether any got one.
+    pub(super) fn take_setup_values(&mut self, response: &Response, replaces: bool) -> bool {
+        let Some(reply) = response.reply() else {
+            return false;
         };
+        let mut has_found = false;
         for (index, value) in self.system_file.clients.from_setup.iter().enumerate() {
             // An expression may fail on the response to another line.
             let found = value
@@ -188,11 +242,13 @@ impl ExternalCluster {
                 .evaluate(&answer_context(reply))
                 .unwrap_or_default();
             let text = text_of(&found).trim().to_owned();
-            if !text.is_empty() && !self.layout.from_setup.contains_key(&value.name) {
+            if !text.is_empty() && (replaces || !self.layout.from_setup.contains_key(&value.name)) {
+                has_found = true;
                 self.secrets.add_from_setup(index, &text);
                 self.layout.from_setup.insert(value.name.clone(), text);
             }
         }
+        has_found
     }
 
     pub(super) fn require_setup_values(&self) -> Result<(), StartError> {

@@ -6,9 +6,10 @@ use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
 use super::directories::{self, Modes};
-use super::queries::{QueryPurpose, is_affirmative};
+use super::queries::{QueryPurpose, result_of};
 use super::setup::SetupTime;
 use super::{ExternalCluster, LoopEvent};
+use perjury_clients::meaning::{Purpose, Rules};
 use perjury_clients::message::Response;
 use perjury_engine::StartError;
 use perjury_runner::Input;
@@ -80,8 +81,8 @@ impl ExternalCluster {
                         .send_check(*index, ready, Duration::from_secs(2), QueryPurpose::Waited)
                         .map_err(|why| self.error_at(ready.text.line, &format!("`ready`: {why}")))?;
                     let response = self.wait_for(id)?;
-                    match is_affirmative(Some(ready), &response) {
-                        Ok(()) => break,
+                    match result_of(Purpose::Ready, ready, &response) {
+                        Ok(_) => break,
                         Err(why) => {
                             self.wait_on(*index, deadline, |_| {
                                 format!(
@@ -316,25 +317,30 @@ impl ExternalCluster {
         index: usize,
         line: &str,
         key: &str,
-    ) -> Result<Result<Response, String>, StartError> {
+    ) -> Result<Result<(), String>, StartError> {
         let limit = self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
-        self.run_line_within(index, line, key, limit)
+        let response = self.send_startup_line(index, line, key, limit)?;
+        let rules = Rules::of_line(&self.system_file, Purpose::Setup, false);
+        Ok(rules
+            .interpret(&response.exchange())
+            .outcome
+            .into_result()
+            .map(drop))
     }
 
-    /// The same, with another timeout.
-    pub(super) fn run_line_within(
+    /// Sends one, and waits for its response.
+    pub(super) fn send_startup_line(
         &mut self,
         index: usize,
         line: &str,
         key: &str,
         limit: Duration,
-    ) -> Result<Result<Response, String>, StartError> {
+    ) -> Result<Response, StartError> {
         let id = self
             .querier()
             .send_line(index, line, limit, QueryPurpose::Waited)
             .map_err(|why| StartError::new(format!("`{key}`: {why}")))?;
-        let response = self.wait_for(id)?;
-        Ok(is_affirmative(None, &response).map(|()| response))
+        self.wait_for(id)
     }
 
     /// Waits for the response to a query. Fails if a program exits unexpectedly meanwhile.

@@ -4,12 +4,11 @@ use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::Order;
 use perjury_engine::{Error, Guarantee, Result, TestSpec};
 use perjury_workloads::LoadOption;
-use regex::Regex;
 use serde_json::{Value as Json, json};
 
 use perjury_clients::message::PIPELINE;
 use perjury_clients::preview::{render, requests};
-use perjury_clients::protocol::redis;
+use perjury_clients::protocol::Protocol;
 use perjury_system_file::{ABORT, PAUSE_MS, RequestTemplate, SystemFile, required_keys};
 
 /// Checks the load options of a test.
@@ -78,8 +77,8 @@ pub fn obstacle(
         LoadOption::Aborts => transactions.any(|txn| !system_file.takes_argument(txn, ABORT)).then(|| {
             format!("`txn` in {file} does not use `abort`\nhint: end it with {{{{ 'ROLLBACK' if abort else 'COMMIT' }}}}")
         }),
-        LoadOption::Reconnects if system_file.client_scheme().as_deref() == Some("text") => {
-            Some("text:// already opens a connection for each request".to_owned())
+        LoadOption::Reconnects if Protocol::of(system_file).is_some_and(|protocol| !protocol.keeps_connections) => {
+            Some("the protocol already opens a connection for each request".to_owned())
         }
         LoadOption::Reconnects => checks_sessions(spec, system_file).then(|| {
             "the guarantee under test holds within a session, which a new connection may end".to_owned()
@@ -90,24 +89,29 @@ pub fn obstacle(
     }
 }
 
-fn matches(request: &RequestTemplate, pattern: &str) -> bool {
-    let pattern = Regex::new(pattern).expect("a valid pattern");
-    request
-        .templates()
-        .any(|text| pattern.is_match(text.template.source()))
+fn can_pause(system_file: &SystemFile, txn: &RequestTemplate) -> bool {
+    system_file.takes_argument(txn, PAUSE_MS)
+        || Protocol::of(system_file).is_some_and(|protocol| (protocol.can_pause)(txn.text.template.source()))
 }
 
-fn can_pause(system_file: &SystemFile, txn: &RequestTemplate) -> bool {
-    let is_sql = matches!(system_file.client_scheme().as_deref(), Some("postgres" | "mysql"));
-    system_file.takes_argument(txn, PAUSE_MS)
-        || is_sql && matches(txn, r"(?i)\b(BEGIN|START\s+TRANSACTION|AUTOCOMMIT)\b")
+/// Whether a compare-and-set sends the old value, and does not only test whether there is one.
+fn sends_old(system_file: &SystemFile, cas: &RequestTemplate) -> bool {
+    let with = |old: u32| {
+        render(
+            system_file,
+            cas,
+            &json!({"new": "2", "old": old, "version": 1}),
+            0,
+        )
+    };
+    with(7) != with(8)
 }
 
 /// Every write has to pad. So does the comparison of a compare-and-set, which would otherwise fail on the right value.
 pub(crate) fn missing_padding(system_file: &SystemFile, workload: &str) -> Option<String> {
     for &f in required_keys(workload) {
         for request in requests(system_file, f) {
-            for (name, arguments) in samples(workload, f, request) {
+            for (name, arguments) in samples(system_file, workload, f, request) {
                 let problem = match pads(system_file, request, &arguments) {
                     Ok(true) => continue,
                     Ok(false) => format!("does not pad `{name}` in the workload {workload}"),
@@ -124,7 +128,12 @@ pub(crate) fn missing_padding(system_file: &SystemFile, workload: &str) -> Optio
 }
 
 /// Arguments for each branch that a template may have. The named value is the only integer, so `pad` can change no other.
-fn samples(workload: &str, f: &str, request: &RequestTemplate) -> Vec<(&'static str, Json)> {
+fn samples(
+    system_file: &SystemFile,
+    workload: &str,
+    f: &str,
+    request: &RequestTemplate,
+) -> Vec<(&'static str, Json)> {
     match f {
         "write" | "append" | "add" | "enqueue" => vec![("value", json!({"value": 1, "version": 1}))],
         "cas" => {
@@ -132,7 +141,7 @@ fn samples(workload: &str, f: &str, request: &RequestTemplate) -> Vec<(&'static 
                 ("new", json!({"new": 1, "old": "2", "version": 1})),
                 ("new", json!({"new": 1})),
             ];
-            if !request.uses("version") || matches(request, r"\{\{[-\s(]*old\b") {
+            if !request.uses("version") || sends_old(system_file, request) {
                 samples.push(("old", json!({"new": "2", "old": 1, "version": 1})));
             }
             samples
@@ -172,13 +181,16 @@ fn obstacle_to_pipeline(spec: &TestSpec, system_file: &SystemFile, workload: &st
     let mut requests = required_keys(workload)
         .iter()
         .flat_map(|f| requests(system_file, f));
+    let can_pipeline = Protocol::of(system_file).and_then(|protocol| protocol.can_pipeline);
     let reason = if checks_sessions(spec, system_file) {
         "the guarantee under test holds within a session, which needs a connection of its own"
     } else if clients.has_driver() {
         return missing_in_hello(system_file, PIPELINE).filter(|_| !clients.embedded);
-    } else if system_file.client_scheme().as_deref() != Some("redis") {
+    } else if can_pipeline.is_none() {
         "it needs a redis:// URL, or a driver that supports it"
-    } else if !requests.any(|request| redis::can_pipeline(url, request.text.template.source())) {
+    } else if !requests
+        .any(|request| can_pipeline.is_some_and(|can| can(url, request.text.template.source())))
+    {
         "it needs a request of one command that does not block, and a URL without a query"
     } else {
         return None;
@@ -195,7 +207,7 @@ fn obstacle_to_deletes(system_file: &SystemFile, workload: &str) -> Option<Strin
     let is_etag = clients
         .version
         .as_ref()
-        .is_some_and(|version| version.source().contains("etag"));
+        .is_some_and(|version| version.fields().any(|field| field.contains("etag")));
     (workload == "cas" && !is_etag && requests(system_file, "cas").any(|cas| cas.uses("version"))).then(|| {
         "`cas` compares a version other than an ETag, and versions may repeat after a delete\nhint: use --workload delete".to_owned()
     })

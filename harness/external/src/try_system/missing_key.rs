@@ -3,8 +3,9 @@
 use serde_json::Value as Json;
 
 use super::{Answer, LAG_LIMIT, Result, Trial, UNAVAILABLE};
-use perjury_clients::meaning::means_missing;
-use perjury_clients::protocol::{Exchange, Reply};
+use perjury_clients::meaning::{Outcome, Rules};
+use perjury_clients::protocol::{Exchange, Format, Reply, http};
+use perjury_system_file::SystemFile;
 
 /// How systems say that a key is missing.
 const PHRASES: [&str; 10] = [
@@ -22,14 +23,8 @@ const PHRASES: [&str; 10] = [
 
 impl Trial<'_, '_> {
     pub(super) fn try_missing_key(&mut self) -> Result<()> {
-        let hides = |status: &i64| {
-            let reply = Reply {
-                status: *status,
-                error: Some(format!("status {status}")),
-                ..Reply::default()
-            };
-            means_missing(self.system_file, &reply)
-        };
+        let hides =
+            |status: &i64| means_missing(self.system_file, http::reply(*status as u16, String::new()));
         if let Some(status) = UNAVAILABLE
             .into_iter()
             .find(hides)
@@ -53,7 +48,7 @@ impl Trial<'_, '_> {
             ),
             Answer::Failed(_) | Answer::Unknown(_) => {
                 let hint = match self.last.raw.last().map(|raw| &raw.got) {
-                    _ if self.system_file.client_scheme().as_deref() == Some("text") => "if only a missing key gets this response, add it to `response` as an alternative".to_owned(),
+                    Some(Exchange::Answered(reply)) if reply.format == Format::Text => "if only a missing key gets this response, add it to `response` as an alternative".to_owned(),
 Some(Exchange::Answered(reply)) => suggest_rule(reply),
                     _ => "a driver returns null for a missing key".to_owned(),
                 };
@@ -61,6 +56,17 @@ Some(Exchange::Answered(reply)) => suggest_rule(reply),
             }
         }
     }
+}
+
+/// Whether a `read` takes this error response for a missing key.
+fn means_missing(system_file: &SystemFile, reply: Reply) -> bool {
+    let rules = Rules::of_operation(
+        system_file,
+        "read",
+        "",
+        system_file.clients.operations.get("read"),
+    );
+    rules.interpret(&Exchange::Answered(reply)).outcome == Outcome::Ok(Json::Null)
 }
 
 /// A status alone is never suggested: if the system also returns it during a fault, a correct store seems to lose keys.
@@ -83,15 +89,9 @@ fn suggest_rule(reply: &Reply) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use perjury_system_file::SystemFile;
 
-    fn reply(status: i64, text: &str) -> Reply {
-        Reply {
-            status,
-            text: text.to_owned(),
-            error: Some(format!("status {status}")),
-            ..Reply::default()
-        }
+    fn reply(status: u16, text: &str) -> Reply {
+        http::reply(status, text.to_owned())
     }
 
     #[test]
@@ -113,7 +113,7 @@ mod tests {
             hint.split_once("[client]: ").unwrap().1
         );
         let file = SystemFile::parse_cluster("x.toml", ".".as_ref(), &text, &Default::default()).unwrap();
-        assert!(means_missing(&file, &reply(500, "Key Not Found: k0")));
-        assert!(!means_missing(&file, &reply(500, "leader Not Found")));
+        assert!(means_missing(&file, reply(500, "Key Not Found: k0")));
+        assert!(!means_missing(&file, reply(500, "leader Not Found")));
     }
 }

@@ -21,6 +21,8 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use perjury_nemesis::Node;
+use perjury_verdict::responses::SeenForm;
+use perjury_verdict::words::plural;
 use perjury_workloads::kafka::{COMPACTED, LOG_TXN};
 use serde_json::{Value as Json, json};
 
@@ -51,6 +53,9 @@ const UNAVAILABLE: [i64; 4] = [429, 502, 503, 504];
 
 /// The longest part of a response that is shown.
 const MAX_SHOWN_CHARS: usize = 300;
+
+/// For each operation and meaning.
+const MAX_LISTED_FORMS: usize = 5;
 
 const TIMEOUT_HINT: &str = "check that clients use the right port and protocol, and that the nodes reach each other. If the \
                             cluster needs longer to form, add a `ready` check under [node]";
@@ -201,7 +206,31 @@ impl<'a, 'o> Trial<'a, 'o> {
             ))?;
         }
         self.try_tables()?;
+        self.list_forms()?;
         self.try_output()
+    }
+
+    /// Lists the forms of the responses, so that the user can see one that was misread.
+    fn list_forms(&mut self) -> Result<()> {
+        let mut forms = self.cluster.forms();
+        forms.sort_by_cached_key(|seen| (seen.form.f.clone(), seen.form.meaning, u64::MAX - seen.count));
+        if !forms.is_empty() {
+            self.report
+                .line("the forms of the responses, and what each was taken for")?;
+        }
+        for similar in forms.chunk_by(|a, b| (&a.form.f, a.form.meaning) == (&b.form.f, b.form.meaning)) {
+            for SeenForm { form, count, .. } in similar.iter().take(MAX_LISTED_FORMS) {
+                let (f, meaning, rule) = (&form.f, form.meaning.words(), &form.rule);
+                self.report.line(&format!(
+                    "    {f}: {form} = {meaning} (rule `{rule}`, {})",
+                    plural(*count, "time")
+                ))?;
+            }
+            if let Some(more @ 1..) = similar.len().checked_sub(MAX_LISTED_FORMS) {
+                self.report.line(&format!("    and {more} more"))?;
+            }
+        }
+        Ok(())
     }
 
     fn try_data_checks(&mut self) -> Result<()> {

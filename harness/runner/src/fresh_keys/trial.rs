@@ -56,6 +56,7 @@ pub(crate) struct TrialOperation {
     pub node: Node,
     pub window_ns: Range<u64>,
     pub answer: Answer,
+    pub form: Option<u16>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -255,6 +256,7 @@ impl Trial {
             node: self.node,
             window_ns,
             answer,
+            form: None,
         });
     }
 

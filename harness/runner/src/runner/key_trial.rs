@@ -87,6 +87,9 @@ impl Runner {
         };
         if let Some(trial) = &mut self.key_trial {
             trial.on_answer(self.now_ns, answer.clone(), exchange.contact);
+            if let Some(operation) = trial.operations.last_mut() {
+                operation.form = receipt.form;
+            }
         }
         self.seen.requests.record(exchange);
         true
@@ -140,6 +143,7 @@ impl Runner {
             node,
             window_ns,
             answer,
+            form,
         } in trial.operations
         {
             let (outcome, value, error) = match answer {
@@ -152,6 +156,7 @@ impl Runner {
             let id = self
                 .recorder
                 .invoke(window_ns.start, self.clients[0].process, node, &call, out);
+            self.seen.responses.record(id, form);
             let end = OperationResult {
                 outcome,
                 value: if call.f == Function::Read {

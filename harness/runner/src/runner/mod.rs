@@ -475,6 +475,9 @@ impl Runner {
         let asked = open.node;
         open.node = responder.unwrap_or(asked);
         let is_probe = open.purpose == Purpose::Probe;
+        if open.operation != operations::UNRECORDED {
+            self.seen.responses.record(open.operation, receipt.form);
+        }
         if let Answer::Ok { term, .. } = &answer
             && crate::clients::changes_state(&open.call.f)
         {

@@ -20,7 +20,7 @@ use crate::timers::Timer;
 const PAUSE_POLL_NS: u64 = 20 * MS;
 
 /// The index of an operation that is not in the history.
-const UNRECORDED: usize = usize::MAX;
+pub(super) const UNRECORDED: usize = usize::MAX;
 
 impl Runner {
     /// Begins an operation.

@@ -61,6 +61,7 @@ impl Runner {
             .map_err(|problem| invalid(&problem))?;
         runner.next_attempt = checkpoint.attempts;
         runner.seen.requests = checkpoint.requests.clone();
+        runner.seen.responses = checkpoint.responses.clone();
         runner.set_followers_reject(checkpoint.requests.followers_reject);
         runner.forget_recovery();
         runner.baseline.readers = checkpoint.readers.clone();

@@ -449,11 +449,22 @@ impl<'a> CheckSettings<'a> {
         }
         let began = Instant::now();
         let environment = || environments::of_record(&record);
-        let mut history = Checked::from(match has_history {
-            true => checks::check(&*environment(), &record, &reading.history, &self.build_options())?,
-            false => Vec::new(),
-        });
-        let verdict = if let Some(seen) = run.observations().map_err(CommandError::from)? {
+        let observations = run.observations().map_err(CommandError::from)?;
+        let responses = observations
+            .as_ref()
+            .map(|seen| seen.responses.clone())
+            .unwrap_or_default();
+        let mut history = match has_history {
+            true => checks::check_run(
+                &*environment(),
+                &record,
+                &reading.history,
+                &responses,
+                &self.build_options(),
+            )?,
+            false => Checked::default(),
+        };
+        let verdict = if let Some(seen) = observations {
             let (read, recorded) = (reading.history.operations.len() as u64, seen.operations);
             if read < recorded {
                 let message = format!("the history has only {read} of the run's {recorded} operations");

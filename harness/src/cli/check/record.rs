@@ -46,6 +46,7 @@ pub fn store_result(
             ..run.read_evidence()?
         },
         None => Evidence {
+            responses: Default::default(),
             test,
             verdict: Some(verdict.clone()),
             history: reading.history,

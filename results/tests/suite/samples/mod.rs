@@ -529,6 +529,7 @@ pub fn run(sample: &Sample) -> Evidence {
         }),
     };
     Evidence {
+        responses: Default::default(),
         test,
         verdict: Some(crate::stored::verdict(&verdict)),
         history,

@@ -1,21 +1,18 @@
 //! Checks the requests and expressions of a system file against its `.proto` files.
 
-use std::sync::LazyLock;
-
 use minijinja::value::Serde;
 use minijinja::{Value, context};
+use perjury_system_file::syntax::Line;
 use perjury_workloads::operations;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
-use regex::Regex;
 use serde_json::json;
 
 use super::CODES;
-use super::outcome_fields::{is_conventional, is_success, is_used};
 use super::services::{self, Services};
+use crate::meaning::Purpose;
+use crate::meaning::conventions::{is_conventional, is_success};
 use crate::protocol::validate;
-use perjury_system_file::{
-    CLIENT_PREFIX, Expression, LocatedTemplate, RequestTemplate, SystemFile, is_true, unprotect,
-};
+use perjury_system_file::{Expression, LocatedTemplate, RequestTemplate, SystemFile, is_true, unprotect};
 
 /// Returns the lines and messages of all mistakes. The line is 0 if it is not known.
 pub(crate) fn check(system_file: &SystemFile) -> Vec<(usize, String)> {
@@ -118,8 +115,7 @@ fn for_each_call(
     check_method: &mut dyn FnMut(&MethodDescriptor) -> Result<(), String>,
 ) -> Result<(), String> {
     // Neither the key nor the values are valid base64, so that a missing `b64` shows.
-    let sample =
-        json!({"key": "k1234", "value": 1, "new": 2, "offset": 1, "revision": 1, "name": "n1", "index": 1});
+    let sample = json!({"key": "k1234", "value": 1, "new": 2, "offset": 1, "revision": 1, "name": "n1", "index": 1, "process": 1, "sequence": 1});
     let sample = context! { ..Value::from(Serde(&sample)), ..system_file.settings_context() };
     // A compare-and-set has a branch for a missing key.
     for context in [context! { old => 1, ..sample.clone() }, sample] {
@@ -135,7 +131,13 @@ fn for_each_call(
             .map(str::trim)
             .filter(|call| !call.is_empty())
         {
-            let (method, body) = services.resolve(call.trim_start_matches(CLIENT_PREFIX))?;
+            let (method, body) = services.resolve(Line::parse(call).text())?;
+            if method.is_server_streaming() && !returns_once(system_file, &text.key) {
+                return Err(format!(
+                    "{} is a streaming method, which needs a driver unless it is a read",
+                    services::path(method)
+                ));
+            }
             if is_complete {
                 services::encode(method, body)?;
             } else if let Ok(json) = serde_json::from_str(body) {
@@ -145,6 +147,11 @@ fn for_each_call(
         }
     }
     Ok(())
+}
+
+/// Whether this key is a read whose stream of results ends.
+fn returns_once(system_file: &SystemFile, key: &str) -> bool {
+    Purpose::of_operation(system_file, key) == Purpose::Read
 }
 
 fn check_operation(
@@ -175,10 +182,16 @@ fn check_operation(
     if let Some(result) = &request.meaning {
         let is_bytes = |path: &&Vec<&str>| field_at(&response, path) == Ok(Some(Kind::Bytes));
         return match paths_in(result).iter().find(is_bytes) {
-            Some(path) if returns_data && !result.source().contains("unb64") => Err(format!(
-                "`{}` has the type bytes, so it arrives in base64\nhint: add |unb64",
-                path.join(".")
-            )),
+            Some(path)
+                if returns_data
+                    && !result.has_filter("unb64")
+                    && !result.literals().any(|name| name == "unb64") =>
+            {
+                Err(format!(
+                    "`{}` has the type bytes, so it arrives in base64\nhint: add |unb64",
+                    path.join(".")
+                ))
+            }
             _ => check_expression(result, &[method.output()]),
         };
     }
@@ -235,7 +248,7 @@ fn check_rejections(
                 return ok
                     .into_iter()
                     .chain(result)
-                    .any(|rule| is_used(field.name(), rule));
+                    .any(|rule| rule.reads_field(field.name()));
             }
             // `!= 'NOT_LEADER'` accepts every other error, and a read's expression would turn them into missing keys.
             let mut json = services::decode(method, &[]).unwrap_or_default();
@@ -243,7 +256,8 @@ fn check_rejections(
             *path.fold(&mut json, |json, field| &mut json[field.name()]) = "?".into();
             let unforeseen = context! { json => Value::from(Serde(&json)), code => "OK", text => "" };
             ok.into_iter().chain(result.filter(|_| !is_read)).any(|rule| {
-                is_used(field.name(), rule) && !rule.evaluate(&unforeseen).is_ok_and(|value| is_true(&value))
+                rule.reads_field(field.name())
+                    && !rule.evaluate(&unforeseen).is_ok_and(|value| is_true(&value))
             })
         };
         if services::is_plain(&response)
@@ -290,24 +304,17 @@ fn needs_expression(purpose: &str, method: &MethodDescriptor) -> String {
 
 /// Checks that each field of an expression is in one of these responses, and that its status codes exist.
 fn check_expression(expression: &Expression, responses: &[MessageDescriptor]) -> Result<(), String> {
-    static COMPARED: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r#"(?:^|[\s(])code\s*(?:[=!]=\s*['"]?(\w+)|(?:not\s+)?in\s*\[(.*?)\])"#)
-            .expect("a valid pattern")
-    });
-    if expression.names().contains("status") {
+    if expression.uses("status") {
         return Err("gRPC has no `status`\nhint: use `code`, as in code == 'NOT_FOUND'".to_owned());
     }
-    for found in COMPARED.captures_iter(expression.source()) {
-        let (_, [codes]) = found.extract();
-        if let Some(code) = codes
-            .split([',', ' ', '"', '\''])
-            .find(|code| !code.is_empty() && !CODES.contains(code))
-        {
-            return Err(format!(
-                "unknown status code {code}; expected one of: {}",
-                CODES.join(", ")
-            ));
-        }
+    if let Some(code) = expression
+        .compared_with("code")
+        .find(|code| !CODES.contains(code))
+    {
+        return Err(format!(
+            "unknown status code {code}; expected one of: {}",
+            CODES.join(", ")
+        ));
     }
     for path in paths_in(expression) {
         if !responses.iter().any(|response| field_at(response, &path).is_ok())
@@ -319,18 +326,12 @@ fn check_expression(expression: &Expression, responses: &[MessageDescriptor]) ->
     Ok(())
 }
 
-/// The fields that an expression reads: `json.kvs[0].value` is `kvs`, `value`.
 fn paths_in(expression: &Expression) -> Vec<Vec<&'static str>> {
-    static PATH: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r#"\bjson(?:\.\w+|\[(?:-?\d+|'\w+'|"\w+")\])+"#).expect("a valid pattern")
-    });
-    let paths = PATH.find_iter(expression.source()).map(|path| {
-        let words = path.as_str().split(['.', '[', ']', '"', '\'']).skip(1);
-        words
-            .filter(|word| !word.is_empty() && word.parse::<i64>().is_err())
-            .collect()
-    });
-    paths.collect()
+    expression
+        .json_paths()
+        .filter(|path| !path.is_empty())
+        .map(Vec::from)
+        .collect()
 }
 
 /// The type of a nested field; `None` inside a map or a well-known type.

@@ -1,9 +1,8 @@
-//! Unary gRPC calls: `Service/Method {"field": 1}`. The wire format is that of gRPC's `doc/PROTOCOL-HTTP2.md`.
+//! gRPC calls with one request: `Service/Method {"field": 1}`. The wire format is that of gRPC's `doc/PROTOCOL-HTTP2.md`.
 //!
 //! No status guarantees that a call had no effect. A call definitely failed only if it was not sent, or if its stream was refused.
 
 mod check;
-pub(crate) mod outcome_fields;
 mod services;
 #[cfg(test)]
 mod tests;
@@ -16,16 +15,31 @@ use std::time::Duration;
 use bytes::Bytes;
 use h2::client::SendRequest;
 use percent_encoding::percent_decode_str;
-use perjury_verdict::requests::Contact;
 use prost_reflect::MethodDescriptor;
+use serde_json::Value as Json;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Connection, Destination, Exchange, Headers, Reply, Settings, tcp};
-pub(super) use check::check;
+use super::{Connection, Destination, Exchange, Format, Headers, Protocol, Reply, Settings, StatusKind, tcp};
 pub use services::Services;
+
+const GRPC: Protocol = Protocol {
+    keys: &["proto", "proto_path"],
+    check: check::check,
+    has_headers: true,
+    ..Protocol::new("grpc", open)
+};
+
+pub(super) const PROTOCOLS: &[Protocol] = &[
+    GRPC,
+    Protocol {
+        scheme: "grpcs",
+        open: open_tls,
+        ..GRPC
+    },
+];
 
 /// The status codes, by number.
 const CODES: [&str; 17] = [
@@ -62,7 +76,6 @@ struct Grpc {
     tls: Option<tokio_rustls::TlsConnector>,
     /// By address.
     channels: HashMap<String, Channel>,
-    contact: Contact,
 }
 
 /// An HTTP/2 connection.
@@ -82,11 +95,11 @@ trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-pub(super) fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
+fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     Ok(Box::new(Grpc::new(settings, None)?))
 }
 
-pub(super) fn open_tls(settings: &Settings) -> Result<Box<dyn Connection>, String> {
+fn open_tls(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     Ok(Box::new(Grpc::new(settings, Some(tls::connector(settings)?))?))
 }
 
@@ -95,23 +108,12 @@ impl Connection for Grpc {
         let mut channel = self.channels.remove(to.address());
         let sent = self.runtime.block_on(self.send(&mut channel, to, request, limit));
         let exchange = sent.unwrap_or_else(Exchange::NotDone);
-        self.contact = Contact::NotStated;
-        if let (Exchange::Answered(reply), Some(channel)) = (&exchange, channel) {
+        if let (Exchange::Answered(_), Some(channel)) = (&exchange, channel) {
             self.channels.insert(to.address().to_owned(), channel);
-            if matches!(
-                reply.code.as_str(),
-                Some("UNAVAILABLE" | "RESOURCE_EXHAUSTED" | "DEADLINE_EXCEEDED")
-            ) {
-                self.contact = Contact::Busy;
-            }
         }
         // The runtime has to run once more to close a dropped connection.
         self.runtime.block_on(tokio::task::yield_now());
         exchange
-    }
-
-    fn last_contact(&self) -> Contact {
-        self.contact
     }
 }
 
@@ -122,7 +124,6 @@ impl Grpc {
             services: settings.services.clone(),
             tls,
             channels: HashMap::new(),
-            contact: Contact::NotStated,
         })
     }
 
@@ -246,7 +247,7 @@ fn to_reply(
     method: &MethodDescriptor,
     http_status: http::StatusCode,
     headers: Headers,
-    body: &[u8],
+    mut body: &[u8],
 ) -> Result<Reply, String> {
     let status = headers
         .get("grpc-status")
@@ -256,23 +257,69 @@ fn to_reply(
         .ok()
         .and_then(|number: usize| CODES.get(number))
         .unwrap_or(&"UNKNOWN");
-    let mut reply = Reply {
-        code: code.into(),
-        is_grpc: true,
-        ..Reply::default()
-    };
-    match body {
-        _ if code != "OK" => {
-            let message = headers.get("grpc-message").map_or("", String::as_str);
-            reply.text = percent_decode_str(message).decode_utf8_lossy().into_owned();
-            reply.error = Some(code.to_owned());
+    if code != "OK" {
+        let message = headers.get("grpc-message").map_or("", String::as_str);
+        let mut reply = error_reply(code, &percent_decode_str(message).decode_utf8_lossy());
+        if reply.kind == StatusKind::NotFound && !body.is_empty() {
+            reply.kind = StatusKind::Other;
         }
-        [0, a, b, c, d, message @ ..] if u32::from_be_bytes([*a, *b, *c, *d]) as usize == message.len() => {
-            reply.json = services::decode(method, message)?;
-            reply.text = reply.json.to_string();
-        }
-        [1, ..] => return Err("the response is compressed, which is not supported".to_owned()),
-        _ => return Err("the response does not have exactly one message".to_owned()),
+        return Ok(Reply { headers, ..reply });
     }
+    let mut messages = Vec::new();
+    while !body.is_empty() {
+        let (message, rest) = match body {
+            [0, a, b, c, d, rest @ ..] => {
+                rest.split_at_checked(u32::from_be_bytes([*a, *b, *c, *d]) as usize)
+            }
+            [1, ..] => return Err("the response is compressed, which is not supported".to_owned()),
+            _ => None,
+        }
+        .ok_or("the response ends in the middle of a message")?;
+        messages.push(services::decode(method, message)?);
+        body = rest;
+    }
+    let reply = match <[Json; 1]>::try_from(messages) {
+        Ok([message]) if !method.is_server_streaming() => message_reply(message),
+        Ok(message) => stream_reply(message.into()),
+        Err(messages) if method.is_server_streaming() => stream_reply(messages),
+        Err(_) => return Err("the response does not have exactly one message".to_owned()),
+    };
     Ok(Reply { headers, ..reply })
+}
+
+/// A response with the status OK.
+pub(crate) fn message_reply(json: Json) -> Reply {
+    Reply {
+        code: "OK".into(),
+        format: Format::Message,
+        text: json.to_string(),
+        json,
+        ..Reply::default()
+    }
+}
+
+fn stream_reply(messages: Vec<Json>) -> Reply {
+    let text = Vec::from_iter(messages.iter().map(Json::to_string)).join("\n");
+    Reply {
+        text,
+        messages: Some(messages),
+        ..message_reply(Json::Null)
+    }
+}
+
+/// A response with another status.
+pub(crate) fn error_reply(code: &str, message: &str) -> Reply {
+    Reply {
+        kind: match code {
+            // Some services also use it when they have no leader.
+            "NOT_FOUND" if !message.to_lowercase().contains("leader") => StatusKind::NotFound,
+            "UNAUTHENTICATED" | "PERMISSION_DENIED" => StatusKind::Denied,
+            "UNAVAILABLE" | "RESOURCE_EXHAUSTED" => StatusKind::Busy,
+            "DEADLINE_EXCEEDED" => StatusKind::Pending,
+            _ => StatusKind::Other,
+        },
+        format: Format::Message,
+        text: message.to_owned(),
+        ..Reply::of_error(code.to_owned(), code.to_owned())
+    }
 }

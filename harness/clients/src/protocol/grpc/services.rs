@@ -3,7 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use prost_reflect::prost::Message;
-use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, MethodDescriptor, SerializeOptions};
+use prost_reflect::prost_types::UninterpretedOption;
+use prost_reflect::{
+    DynamicMessage, Kind, MessageDescriptor, MethodDescriptor, ReflectMessage, SerializeOptions, Value,
+};
 use protox::file::{File, FileResolver, GoogleFileResolver};
 use serde_json::{Value as Json, json};
 
@@ -35,22 +38,28 @@ impl Services {
         for name in &options.proto {
             let file = locate(name)?;
             let above = file.ancestors().skip(1).map(Path::to_owned);
-            let mut compiler = protox::Compiler::with_file_resolver(Sources {
-                folders: folders.iter().cloned().chain(above).collect(),
-                name: name.clone(),
-                file,
-            });
+            let folders = Vec::from_iter(folders.iter().cloned().chain(above));
+            let compile = |is_lenient| {
+                let (name, file, folders) = (name.clone(), file.clone(), folders.clone());
+                let mut compiler = protox::Compiler::with_file_resolver(Sources {
+                    name: name.clone(),
+                    file,
+                    folders,
+                    is_lenient,
+                });
+                compiler
+                    .open_file(name)
+                    .map(|compiler| compiler.descriptor_pool())
+            };
             // Only the debug format has the line.
-            compiler
-                .open_file(name)
-                .map_err(|error| match error.is_file_not_found() {
-                    true => format!(
-                        "{error:?}\nhint: add its folder under [client]: proto_path = [\"third_party\"]"
-                    ),
-                    false if error.file().is_none() => error.to_string(),
-                    false => format!("{error:?}"),
-                })?;
-            for service in compiler.descriptor_pool().services() {
+            let pool = compile(false).or_else(|error| match error.is_file_not_found() {
+                true => compile(true).map_err(|cause| {
+                    format!("{error:?}, and without it: {cause}\nhint: add its folder under [client]: proto_path = [\"third_party\"]")
+                }),
+                false if error.file().is_none() => Err(error.to_string()),
+                false => Err(format!("{error:?}")),
+            })?;
+            for service in pool.services() {
                 if !methods
                     .iter()
                     .any(|known| known.parent_service().full_name() == service.full_name())
@@ -84,7 +93,7 @@ impl Services {
                 .collect(),
         };
         match found[..] {
-            [method] if method.is_client_streaming() || method.is_server_streaming() => Err(format!(
+            [method] if method.is_client_streaming() => Err(format!(
                 "{} is a streaming method, which needs a driver",
                 path(method)
             )),
@@ -114,6 +123,8 @@ struct Sources {
     name: String,
     file: PathBuf,
     folders: Vec<PathBuf>,
+    /// Whether missing imports are empty, and custom options are ignored. No message depends on an option.
+    is_lenient: bool,
 }
 
 impl FileResolver for Sources {
@@ -133,6 +144,9 @@ impl FileResolver for Sources {
                 .map(|folder| folder.join(name))
                 .find(|path| path.is_file()),
         };
+        if path.is_none() && self.is_lenient {
+            return File::from_source(name, "");
+        }
         let wrong = |why: &dyn std::fmt::Display| protox::Error::new(format!("cannot read {name}: {why}"));
         let bytes = std::fs::read(path.ok_or_else(|| protox::Error::file_not_found(name))?)
             .map_err(|error| wrong(&error))?;
@@ -140,10 +154,42 @@ impl FileResolver for Sources {
             return Err(wrong(&"it is binary or UTF-16; expected source text in UTF-8"));
         }
         // `protoc` accepts a byte order mark, and comments in other encodings.
-        File::from_source(
+        let file = File::from_source(
             name,
             String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}'),
-        )
+        )?;
+        if !self.is_lenient {
+            return Ok(file);
+        }
+        let mut descriptor = file.file_descriptor_proto().transcode_to_dynamic();
+        remove_custom_options(&mut descriptor);
+        descriptor
+            .transcode_to()
+            .map(File::from_file_descriptor_proto)
+            .map_err(|error| wrong(&error))
+    }
+}
+
+/// Removes the options whose names are in parentheses from a descriptor and all its parts.
+fn remove_custom_options(descriptor: &mut DynamicMessage) {
+    let is_custom = |part: &DynamicMessage| {
+        part.descriptor().name() == "UninterpretedOption"
+            && part
+                .transcode_to()
+                .is_ok_and(|option: UninterpretedOption| option.name.iter().any(|name| name.is_extension))
+    };
+    for (_, value) in descriptor.fields_mut() {
+        let parts = match value {
+            Value::List(parts) => {
+                parts.retain(|part| !part.as_message().is_some_and(is_custom));
+                parts
+            }
+            part => std::slice::from_mut(part),
+        };
+        parts
+            .iter_mut()
+            .filter_map(Value::as_message_mut)
+            .for_each(remove_custom_options);
     }
 }
 

@@ -12,8 +12,10 @@ const SERVICE: &str = r#"syntax = "proto3";
 package kv;
 import "api/types.proto";
 import "google/protobuf/empty.proto";
+import "google/api/annotations.proto";
 service KV {
-  rpc Echo(Entry) returns (Entry);
+  rpc Echo(Entry) returns (Entry) { option (google.api.http) = { get: "/v/{key}" }; }
+  rpc Upload(stream Entry) returns (Entry);
   rpc Put(Entry) returns (google.protobuf.Empty);
   rpc Watch(Entry) returns (stream Entry);
 }
@@ -60,6 +62,8 @@ fn mistakes_in_requests_and_expressions_are_named() {
         ),
         ("delete = 'Put'", "write one of: kv.KV/Put, kv.Admin/Put"),
         ("delete = 'Watch'", "streaming"),
+        ("read = ['Upload', 'json.key']", "streaming"),
+        ("read = ['Watch', 'json.kye']", "did you mean `key`?"),
         ("delete = 'KV/Put {key: 1}'", "not valid JSON"),
         (
             r#"delete = 'KV.Put {"older": [{"kye": "{{ c }}"}]}'"#,
@@ -100,6 +104,30 @@ fn mistakes_in_requests_and_expressions_are_named() {
         assert!(problem.contains(expected), "{problem}");
     }
     load("delete = 'KV/Put {\"logIndex\": {{ c.port }}}'\nfail = \"code == 'ABORTED'\"").unwrap();
+}
+
+#[test]
+fn a_missing_import_is_an_error_only_if_a_message_needs_it() {
+    let folder = tempfile::tempdir().unwrap();
+    for (field, is_valid) in [
+        ("string a = 1 [(rules).min = 1, deprecated = true];", true),
+        ("Rules a = 1;", false),
+    ] {
+        let source = format!(
+            "syntax = 'proto3'; import 'rules.proto'; option (all) = true; service S {{ rpc M(A) returns (A); }} message A {{ {field} }}"
+        );
+        std::fs::write(folder.path().join("a.proto"), source).unwrap();
+        let text = "[node]\nstart = 'x'\n[client]\nproto = 'a.proto'";
+        let file = SystemFile::parse_cluster("x.toml", folder.path(), text, &Default::default()).unwrap();
+        let problem = Services::load(&file).err();
+        assert_eq!(
+            problem
+                .as_ref()
+                .map(|why| why.contains("rules.proto") && why.contains("Rules")),
+            (!is_valid).then_some(true),
+            "{problem:?}"
+        );
+    }
 }
 
 #[test]

@@ -15,8 +15,24 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TRANSFER
 use reqwest::{Certificate, Client, ClientBuilder, Method, StatusCode, Url, retry};
 use tokio::runtime::{Builder, Runtime};
 
-use super::{Connection, Destination, Exchange, Headers, Reply, Settings, json};
+use super::{
+    Connection, Destination, Exchange, Format, Headers, Protocol, Reply, Settings, StatusKind, json,
+};
 use perjury_system_file::syntax::METHODS;
+
+const fn protocol(scheme: &'static str) -> Protocol {
+    Protocol {
+        has_headers: true,
+        ..Protocol::new(scheme, open)
+    }
+}
+
+pub(super) const PROTOCOLS: &[Protocol] = &[
+    protocol("http"),
+    protocol("https"),
+    protocol("s3+http"),
+    protocol("s3+https"),
+];
 
 /// More redirects than this are treated as a loop.
 const MAX_REDIRECTS: usize = 5;
@@ -287,18 +303,38 @@ async fn read_response(response: reqwest::Response, listen_until: Option<Instant
     if !framed && json::is_truncated(&text) {
         return Exchange::Unknown("the connection closed in the middle of the body".to_owned());
     }
-    let json = json::parse(&text).unwrap_or_default();
-    // RFC 9110, section 15.3: 202 is not done yet, and 206 and 207 report only a part.
-    let done = matches!(status.as_u16(), 200 | 201 | 203 | 204 | 205);
+    let reply = reply(status.as_u16(), text);
     Exchange::Answered(Reply {
-        status: i64::from(status.as_u16()),
-        unframed: !framed && !json.is_object() && !json.is_array(),
-        json,
+        unframed: !framed && !reply.json.is_object() && !reply.json.is_array(),
         headers,
-        error: (!done).then(|| format!("status {}", status.as_u16())),
+        ..reply
+    })
+}
+
+/// A response with this status and body.
+pub fn reply(status: u16, text: String) -> Reply {
+    // RFC 9110, section 15.3: 202 is not done yet, and 206 and 207 report only a part.
+    let done = matches!(status, 200 | 201 | 203 | 204 | 205);
+    Reply {
+        status: status.into(),
+        kind: match status {
+            401 | 403 => StatusKind::Denied,
+            404 => StatusKind::NotFound,
+            409 => StatusKind::Conflict,
+            410 => StatusKind::Gone,
+            // RFC 9110, section 15.5.13: the method was not applied.
+            412 => StatusKind::PreconditionFailed,
+            423 => StatusKind::Locked,
+            408 | 425 | 429 | 502 | 503 => StatusKind::Busy,
+            202 | 504 => StatusKind::Pending,
+            _ => StatusKind::Other,
+        },
+        format: Format::Document,
+        json: json::parse(&text).unwrap_or_default(),
+        error: (!done).then(|| format!("status {status}")),
         text,
         ..Reply::default()
-    })
+    }
 }
 
 /// A short message for the root cause of an error.

@@ -17,7 +17,7 @@ use redis::{ConnectionLike as _, ErrorKind, ServerError, Value};
 use reqwest::Url;
 use serde_json::json;
 
-use super::{Complete, Connection, Contact, Destination, Exchange, Reply, Settings, address_of};
+use super::{Complete, Connection, Contact, Destination, Exchange, Protocol, Reply, Settings, address_of};
 use commands::Command;
 pub use pipeline::Pipelines;
 
@@ -65,8 +65,25 @@ pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     }))
 }
 
+const REDIS: Protocol = Protocol {
+    quote: super::quote_words,
+    ..Protocol::new("redis", open)
+};
+
+pub(super) const PROTOCOLS: &[Protocol] = &[
+    Protocol {
+        can_pipeline: Some(can_pipeline),
+        ..REDIS
+    },
+    Protocol {
+        scheme: "redis+sentinel",
+        follows_leader: true,
+        ..REDIS
+    },
+];
+
 /// Whether a request can share a connection with those of other clients.
-pub fn can_pipeline(url: &str, request: &str) -> bool {
+fn can_pipeline(url: &str, request: &str) -> bool {
     commands::parse(request).is_some_and(|commands| can_share(url, &commands))
 }
 

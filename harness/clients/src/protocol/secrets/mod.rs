@@ -43,7 +43,7 @@ const SWITCHES: &[&str] = &[
     "0", "1", "disabled", "enabled", "false", "no", "none", "null", "off", "on", "true", "yes",
 ];
 
-fn is_secret_name(name: &str) -> bool {
+pub(crate) fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let joined = name.replace(['-', '_'], "");
     NAME_PARTS.iter().any(|part| joined.contains(part))
@@ -68,7 +68,14 @@ pub fn is_secret_header(name: &str, value: &str) -> bool {
 pub struct Secrets {
     known: Vec<String>,
     /// The spellings of each value of `from_setup`, once a response has given it.
-    from_setup: Vec<OnceLock<Vec<String>>>,
+    from_setup: Vec<OnceLock<Learned>>,
+}
+
+/// The spellings of a value, and of those that have replaced it. Other threads read them while more are added.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Learned {
+    spellings: Vec<String>,
+    next: Box<OnceLock<Learned>>,
 }
 
 /// The headers for all requests, and those of each operation.
@@ -119,16 +126,27 @@ impl Secrets {
         secrets
     }
 
-    /// Adds the value of the entry of `from_setup` with this index.
+    /// Adds a value of the entry of `from_setup` with this index.
     pub fn add_from_setup(&self, index: usize, value: &str) {
         let mut spellings = Secrets::default();
         spellings.add(value);
-        self.from_setup[index].get_or_init(|| spellings.known);
+        let mut slot = &self.from_setup[index];
+        while let Some(earlier) = slot.get().filter(|earlier| earlier.spellings != spellings.known) {
+            slot = &earlier.next;
+        }
+        slot.get_or_init(|| Learned {
+            spellings: spellings.known,
+            next: Box::default(),
+        });
     }
 
     /// The credentials that `setup` has returned so far.
     pub fn learned(&self) -> impl Iterator<Item = &String> {
-        self.from_setup.iter().filter_map(OnceLock::get).flatten()
+        let values = self
+            .from_setup
+            .iter()
+            .flat_map(|first| std::iter::successors(first.get(), |one| one.next.get()));
+        values.flat_map(|one| &one.spellings)
     }
 
     fn all(&self) -> impl Iterator<Item = &String> {

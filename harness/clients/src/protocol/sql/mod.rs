@@ -11,12 +11,37 @@ mod statements;
 
 use std::time::Duration;
 
+use perjury_system_file::{protect, unprotect};
+use regex::Regex;
 use serde_json::Value as Json;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::{Complete, Connection, Contact, Destination, Exchange, Reply, Table, first_value};
+use super::{Complete, Connection, Contact, Destination, Exchange, Protocol, Reply, Table, first_value};
 use statements::{Dialect, Kind};
+
+pub(super) const PROTOCOLS: &[Protocol] = &[
+    Protocol {
+        quote: |request| unprotect(&double(&double(request, "'"), "\\")),
+        can_pause,
+        ..Protocol::new("mysql", mysql::open)
+    },
+    Protocol {
+        quote: |request| unprotect(&double(request, "'")),
+        can_pause,
+        ..Protocol::new("postgres", postgres::open)
+    },
+];
+
+/// Escapes a character in the values that a template inserted.
+fn double(request: &str, special: &str) -> String {
+    request.replace(&protect(special), &protect(special).repeat(2))
+}
+
+fn can_pause(request: &str) -> bool {
+    let begins = Regex::new(r"(?i)\b(BEGIN|START\s+TRANSACTION|AUTOCOMMIT)\b").expect("a valid pattern");
+    begins.is_match(request)
+}
 
 /// How long the cancellation of a statement may take.
 const CANCEL_LIMIT: Duration = Duration::from_secs(2);

@@ -8,31 +8,40 @@ mod patterns;
 mod tests;
 
 use std::io::{self, ErrorKind};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
-use super::{Connection, Destination, Exchange, Reply, Settings, abbreviate, json, tcp};
-pub(super) use patterns::check;
+use super::{Connection, Destination, Exchange, Format, Protocol, Reply, Settings, abbreviate, json, tcp};
 pub(crate) use patterns::recognize;
 use perjury_system_file::{Framing, ResponseEnd};
+
+pub(super) const PROTOCOLS: &[Protocol] = &[Protocol {
+    keys: &["response", "newline", "greeting", "prompt", "response_end"],
+    check: patterns::check,
+    keeps_connections: false,
+    ..Protocol::new("text", open)
+}];
 
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 const MAX_QUOTED_CHARS: usize = 80;
 
-/// An orderly close blocks one of about 28,000 local ports for a minute. Beyond this rate, connections are reset instead.
-const ORDERLY_CLOSES_PER_SECOND: u32 = 300;
+/// How long a server may take to send what follows a response, such as a prompt.
+const TRAILER_LIMIT: Duration = Duration::from_secs(1);
+
+/// How long it may take to send a response that the client no longer waits for.
+const LATE_RESPONSE_LIMIT: Duration = Duration::from_secs(60);
 
 struct Text {
     runtime: Runtime,
     framing: Framing,
 }
 
-pub(super) fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
+fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
     Ok(Box::new(Text {
         runtime: tcp::runtime()?,
         framing: settings.framing.clone(),
@@ -51,10 +60,24 @@ async fn send(framing: &Framing, address: &str, request: &str, deadline: Instant
         Ok(stream) => Reader::new(stream),
         Err(why) => return Exchange::NotDone(why),
     };
-    if !may_close_orderly() {
-        // If this fails, the connection closes as usual.
-        let _ = reader.stream.get_ref().set_zero_linger();
+    let exchange = converse(&mut reader, framing, request, deadline).await;
+    let limit = if matches!(exchange, Exchange::Answered(_)) {
+        TRAILER_LIMIT
+    } else {
+        LATE_RESPONSE_LIMIT
+    };
+    if let Ok(stream) = reader.stream.into_inner().into_std() {
+        tcp::close(stream, limit);
     }
+    exchange
+}
+
+async fn converse(
+    reader: &mut Reader<TcpStream>,
+    framing: &Framing,
+    request: &str,
+    deadline: Instant,
+) -> Exchange {
     if let Err(why) = tcp::before(deadline, reader.skip_greeting(framing)).await {
         return Exchange::NotDone(reader.explain(why, "`greeting` or `prompt`"));
     }
@@ -71,16 +94,6 @@ async fn send(framing: &Framing, address: &str, request: &str, deadline: Instant
         Ok(reply) => Exchange::Answered(reply),
         Err(why) => Exchange::Unknown(reader.explain(why, "`response_end`")),
     }
-}
-
-/// Counts a connection of any client against [`ORDERLY_CLOSES_PER_SECOND`].
-fn may_close_orderly() -> bool {
-    static WINDOW: Mutex<Option<(Instant, u32)>> = Mutex::new(None);
-    let mut window = WINDOW.lock().unwrap_or_else(PoisonError::into_inner);
-    window.take_if(|(since, _)| since.elapsed() >= Duration::from_secs(1));
-    let (_, count) = window.get_or_insert((Instant::now(), 0));
-    *count += 1;
-    *count <= ORDERLY_CLOSES_PER_SECOND
 }
 
 enum Piece {
@@ -163,6 +176,7 @@ impl<S: AsyncRead + Unpin> Reader<S> {
             json: json::parse(&text).unwrap_or_default(),
             text,
             unframed,
+            format: Format::Text,
             ..Reply::default()
         })
     }

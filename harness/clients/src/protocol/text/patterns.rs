@@ -4,7 +4,7 @@ use perjury_workloads::operations::{self, Kind};
 use regex::Regex;
 use serde_json::Value as Json;
 
-use crate::protocol::{Exchange, validate};
+use crate::protocol::{Exchange, StatusKind, validate};
 use perjury_system_file::{RequestTemplate, SystemFile};
 
 /// A pattern that accepts one of these accepts errors that its author has not considered.
@@ -18,7 +18,9 @@ pub(crate) fn recognize(pattern: Option<&Regex>, mut exchange: Exchange) -> Exch
     let value = |group: Option<regex::Match<'_>>| Json::from(group.map(|group| group.as_str()));
     let names = || pattern.capture_names().flatten();
     match pattern.captures(&reply.text) {
-        None => reply.error = Some("no match for `response`:".to_owned()),
+        None => {
+            (reply.error, reply.kind) = (Some("no match for `response`:".to_owned()), StatusKind::Unmatched)
+        }
         Some(groups) if names().next().is_some() => {
             reply.json = names().map(|name| (name, value(groups.name(name)))).collect();
         }

@@ -108,6 +108,25 @@ fn a_response_that_ends_with_the_connection_is_marked_as_unframed() {
 }
 
 #[test]
+fn no_connection_is_reset_at_any_rate_even_if_the_server_sends_more() {
+    let (listener, mut exchange) = connect("");
+    let server = std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten().take(400) {
+            let mut reader = io::BufReader::new(stream.try_clone().unwrap());
+            reader.read_line(&mut String::new()).unwrap();
+            stream.write_all(b"OK\n").unwrap();
+            assert_eq!(io::read_to_string(reader).unwrap(), "");
+            stream.write_all(b"BYE\n").unwrap();
+            assert!(stream.take_error().unwrap().is_none());
+        }
+    });
+    for _ in 0..400 {
+        assert!(matches!(exchange("SET"), Exchange::Answered(_)));
+    }
+    server.join().unwrap();
+}
+
+#[test]
 fn only_a_whole_match_is_recognized() {
     for (pattern, text, expected) in [
         ("OK|DONE", "NOT OK", None),

@@ -23,10 +23,15 @@ mod wire;
 
 use std::time::{Duration, Instant};
 
-use super::{Connection, Contact, Destination, Exchange, Reply, Settings};
+use super::{Connection, Contact, Destination, Exchange, Protocol, Reply, Settings};
 use perjury_system_file::syntax::split_unquoted;
 use session::{NoAnswer, Session};
 use wire::{Answer, Command, ErrorCode};
+
+pub(super) const PROTOCOLS: &[Protocol] = &[Protocol {
+    quote: super::quote_words,
+    ..Protocol::new("zookeeper", open)
+}];
 
 /// The errors of a write that lost a race against another one.
 pub const CONFLICTS: [&str; 3] = ["BadVersion", "NodeExists", "NoNode"];

@@ -10,7 +10,6 @@ use perjury_workloads::{Gap, GapKind};
 
 use super::steps::{LineError, Steps};
 use super::{Outcome, Procedure};
-use perjury_system_file::syntax::is_http;
 use perjury_system_file::{FaultTable, LocatedTemplate};
 
 /// How long after `undo` or a restart an exit is still attributed to the fault.
@@ -84,7 +83,7 @@ impl Defined {
 
     /// Retries `undo` while another fault may be why it fails, and returns its last error.
     fn try_undo(&self, steps: &Steps, index: usize) -> Result<Option<LineError>, String> {
-        let needs_node = self.table.undo.iter().any(|line| is_http(line.template.source()));
+        let needs_node = self.table.undo.iter().any(|line| line.template.line().is_http());
         let was_rejected = self
             .error
             .as_ref()

@@ -17,7 +17,6 @@ use super::{Outcome, Procedure};
 use crate::layout::Process;
 use perjury_clients::meaning::answer_context;
 use perjury_clients::protocol::abbreviate;
-use perjury_system_file::syntax::is_http;
 use perjury_system_file::{DEFAULT_SCRIPT_TIMEOUT, MembershipTable, Script};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -117,7 +116,7 @@ impl Removal {
 
     fn view_of(&self, steps: &Steps, index: usize) -> Result<View, String> {
         let members = &self.table.members;
-        let limit = if is_http(members.text.template.source()) {
+        let limit = if members.text.template.line().is_http() {
             VIEW_LIMIT
         } else {
             DEFAULT_SCRIPT_TIMEOUT

@@ -12,15 +12,14 @@ use perjury_verdict::DiskConflictKind;
 use perjury_workloads::Gap;
 
 use crate::environment::polling::growing_pause;
-use crate::environment::queries::{KILLED_WITH_DISK, QueryPurpose, is_affirmative, run_exchange};
+use crate::environment::queries::{KILLED_WITH_DISK, QueryPurpose, result_of};
 use crate::environment::{ExternalCluster, LoopEvent};
-use perjury_clients::meaning::{answer_context, reports_error};
+use perjury_clients::meaning::Purpose;
+use perjury_clients::meaning::{Rules, answer_context};
 use perjury_clients::message::{Request, Response, SETUP};
-use perjury_clients::protocol::{Exchange, Reply, abbreviate};
-use perjury_system_file::syntax::{READ_ALL, is_http};
-use perjury_system_file::{
-    CLIENT_PREFIX, DEFAULT_START_TIMEOUT, LocatedTemplate, SystemFile, unprotect_request,
-};
+use perjury_clients::protocol::{Exchange, Format, Protocol, Reply, abbreviate};
+use perjury_system_file::syntax::{Line, READ_ALL};
+use perjury_system_file::{DEFAULT_START_TIMEOUT, LocatedTemplate, SystemFile, unprotect};
 
 const GONE: &str = "the run has ended";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -351,7 +350,7 @@ impl Steps {
                 .querier()
                 .send_check(index, &check, Duration::from_secs(5), QueryPurpose::Procedure)
         })?;
-        Ok(is_affirmative(Some(&ready), &response).is_ok())
+        Ok(result_of(Purpose::Ready, &ready, &response).is_ok())
     }
 
     fn query(
@@ -432,11 +431,8 @@ impl Steps {
         limit: Duration,
         purpose: QueryPurpose,
     ) -> Result<Response, String> {
-        let statement = line
-            .strip_prefix(CLIENT_PREFIX)
-            .map(|statement| statement.trim().to_owned());
-        self.query(move |cluster| match statement {
-            Some(statement) => {
+        self.query(move |cluster| match Line::parse(&line) {
+            Line::Client(statement) => {
                 let (node, system_file) = (cluster.programs.get(index).process.node, &cluster.system_file);
                 let context = cluster
                     .layout
@@ -448,6 +444,8 @@ impl Steps {
                     .as_ref()
                     .and_then(|url| url.template.fill(&context).ok());
                 let scheme = url.as_deref().and_then(|url| url.split("://").next());
+                let quote = Protocol::find(scheme.unwrap_or_default())
+                    .map_or(unprotect as fn(&str) -> String, |protocol| protocol.quote);
                 let f = match purpose {
                     QueryPurpose::DataCheck => READ_ALL,
                     _ => SETUP,
@@ -456,53 +454,45 @@ impl Steps {
                     node: node.to_string(),
                     leader: cluster.known_leader().map(|leader| leader.to_string()),
                     f: f.to_owned(),
-                    key: unprotect_request(&statement, scheme.unwrap_or_default()),
+                    key: quote(statement),
                     timeout_ms: limit.as_millis() as u64,
                     ..Request::default()
                 };
                 Ok(cluster.querier().send_query(index, purpose, request))
             }
-            None => cluster.querier().send_line(index, &line, limit, purpose),
+            _ => cluster.querier().send_line(index, &line, limit, purpose),
         })
     }
 
     /// The same for a line that has to succeed.
     pub fn run_line(&self, index: usize, line: String, limit: Duration) -> Result<Reply, LineError> {
-        let is_command = !line.starts_with(CLIENT_PREFIX) && !is_http(&line);
+        let rules = Rules::of_line(
+            &self.system_file,
+            Purpose::Fault,
+            Line::parse(&line).is_for_client(),
+        );
         let response = self.exchange(index, line, limit, QueryPurpose::Procedure)?;
-        match run_exchange(&response) {
-            Exchange::Answered(reply)
-                if response.ok && reply.error.is_none() && !reports_error(&reply.json) =>
-            {
-                Ok(reply.clone())
-            }
-            Exchange::Answered(reply) => {
-                let is_command = is_command && reply.status != 0;
-                let why = match is_command {
-                    true => format!(
-                        "exit code {} {}",
-                        reply.status,
-                        reply
-                            .error
-                            .as_deref()
-                            .unwrap_or_default()
-                            .lines()
-                            .last()
-                            .unwrap_or_default()
-                    ),
-                    false => reply.summary_line(MAX_QUOTED_CHARS),
-                };
+        let exchange = response.exchange().into_owned();
+        match (rules.interpret(&exchange).outcome.into_result(), exchange) {
+            (Ok(_), Exchange::Answered(reply)) => Ok(reply),
+            (_, Exchange::Answered(reply)) if reply.format == Format::Output && reply.error.is_some() => {
+                let last = reply.error.as_deref().and_then(|stderr| stderr.lines().last());
+                let why = format!("exit code {} {}", reply.status, last.unwrap_or_default());
                 Err(LineError {
-                    may_still_act: !is_command && reply.status >= 500 || reply.is_grpc,
-                    may_have_acted: is_command,
+                    may_have_acted: true,
                     ..why.into()
                 })
             }
-            Exchange::NotDone(why) => Err(why.clone().into()),
-            Exchange::Unknown(why) => Err(LineError {
+            (_, Exchange::Answered(reply)) => Err(LineError {
+                // No status of gRPC says that the server has given up.
+                may_still_act: reply.status >= 500 || reply.format == Format::Message,
+                ..reply.summary_line(MAX_QUOTED_CHARS).into()
+            }),
+            (_, Exchange::NotDone(why)) => Err(why.into()),
+            (_, Exchange::Unknown(why)) => Err(LineError {
                 may_still_act: true,
                 is_interrupted: why == KILLED_WITH_DISK,
-                ..response.fail.clone().unwrap_or_else(|| why.clone()).into()
+                ..why.into()
             }),
         }
     }

@@ -18,6 +18,7 @@ use rustix::net::{
 
 use super::{address, localhost};
 use crate::host::{interfaces, namespaces, spawn};
+use crate::net::CLIENTS;
 use crate::subprocess;
 
 /// The most descriptors that the kernel passes on at once.
@@ -174,6 +175,10 @@ fn create_namespace(node: Node) -> Result<Namespace, String> {
         .and_then(|()| interfaces::bring_up(NAME))
         .and_then(|()| interfaces::bring_up("lo"));
     up.map_err(|error| format!("cannot set up a network in a namespace: {error}"))?;
+    if node == CLIENTS {
+        // As on loopback, so that a connection for each request does not use up the ports. A container may forbid it.
+        let _ = std::fs::write("/proc/sys/net/ipv4/tcp_tw_reuse", "1");
+    }
     Ok(Namespace {
         space,
         wire,

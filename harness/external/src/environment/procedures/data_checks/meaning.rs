@@ -1,13 +1,10 @@
 //! What the response to a check says about a node's data.
 
-use std::sync::LazyLock;
-
 use perjury_verdict::data::{CheckOutput, IntegrityResult};
-use regex::Regex;
 use serde_json::Value as Json;
 
-use perjury_clients::meaning::{answer_context, reports_error};
-use perjury_clients::protocol::{Complete, Reply, TEMPORARY_STATUSES, Table, first_value, json};
+use perjury_clients::meaning::{Purpose, Rules, answer_context};
+use perjury_clients::protocol::{Complete, Exchange, Reply, Table, first_value, json};
 use perjury_system_file::{Expression, is_true};
 
 /// The variables with which an expression interprets errors.
@@ -16,18 +13,8 @@ const ERROR_NAMES: [&str; 3] = ["status", "code", "error"];
 const MAX_QUOTED_CHARS: usize = 200;
 
 fn is_error(reply: &Reply) -> bool {
-    reply.error.is_some() || reports_error(&reply.json)
-}
-
-/// The fields of `json` that an expression reads.
-fn fields_of(expression: &Expression) -> Vec<&'static str> {
-    static FIELD: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r#"\bjson(?:\.([[:alpha:]_]\w*)|\[['"]([^'"]+))"#).expect("a valid pattern")
-    });
-    FIELD
-        .captures_iter(expression.source())
-        .map(|found| found.extract::<1>().1[0])
-        .collect()
+    let decision = Rules::of_query(Purpose::DataCheck, None).interpret(&Exchange::Answered(reply.clone()));
+    decision.outcome.into_result().is_err()
 }
 
 /// An error means that the check did not run, unless the expression says otherwise or the response also has a negative result.
@@ -43,20 +30,20 @@ fn classify(expression: &Expression, reply: &Reply) -> Result<IntegrityResult, S
         _ if is_error(reply) => return Ok(NotRun),
         other => return other.map(|_| Intact),
     }
-    let (names, fields) = (expression.names(), fields_of(expression));
-    let reads_errors = ERROR_NAMES.iter().any(|name| names.contains(*name));
+    let fields = Vec::from_iter(expression.json_paths().filter_map(|path| path.first().copied()));
+    let reads_errors = ERROR_NAMES.iter().any(|name| expression.uses(name));
     let results = || fields.iter().filter(|field| **field != "error");
     let has_result = results().any(|field| !reply.json[field].is_null());
     let lacks_result = results().next().is_some() && !has_result;
     // Such an expression looks for a sign of damage, and has found it.
     let finds_sign = || holds(&Reply::default()) == Ok(true);
     Ok(if reply.error.is_some() {
-        match TEMPORARY_STATUSES.contains(&reply.status) {
+        match reply.kind.is_temporary() {
             _ if reads_errors => Damaged,
             false if has_result || finds_sign() => Ambiguous,
             _ => NotRun,
         }
-    } else if reports_error(&reply.json) {
+    } else if is_error(reply) {
         match reads_errors || fields.contains(&"error") {
             true if !lacks_result => Damaged,
             false if !has_result && !finds_sign() => NotRun,
@@ -161,7 +148,7 @@ pub(super) fn state(expression: Option<&Expression>, mut reply: Reply) -> Result
         }
         // The response as it came has an order of its own, and its fields are apart from their values.
         Some(Complete::Entries(entries))
-            if expression.is_none_or(|one| matches!(one.source().trim(), "json" | "text")) =>
+            if expression.is_none_or(|one| one.is_variable("json") || one.is_variable("text")) =>
         {
             return Ok(items_of(entries));
         }
@@ -201,7 +188,7 @@ mod tests {
     }
 
     #[rustfmt::skip]
-    const RESPONSES: &[(&str, i64, &str, IntegrityResult)] = &[
+    const RESPONSES: &[(&str, u16, &str, IntegrityResult)] = &[
         ("json.ok", 200, r#"{"ok": true}"#, Intact),
         ("json.ok", 200, r#"{"ok": false, "detail": "bad page"}"#, Damaged),
         ("json.ok", 200, r#"{"ok": false, "error": "bad page"}"#, Ambiguous),
@@ -226,13 +213,7 @@ mod tests {
     #[test]
     fn a_check_that_may_not_have_run_neither_passes_nor_reports_damage() {
         for &(source, status, text, expected) in RESPONSES {
-            let reply = Reply {
-                status,
-                text: text.to_owned(),
-                json: json::parse(text).unwrap_or_default(),
-                error: (status != 200).then(String::new),
-                ..Reply::default()
-            };
+            let reply = perjury_clients::protocol::http::reply(status, text.to_owned());
             assert_eq!(
                 classify(&expression(source), &reply),
                 Ok(expected),

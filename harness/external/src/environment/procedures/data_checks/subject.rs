@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use perjury_verdict::data::Query;
 
 use super::Steps;
-use crate::environment::queries::{QueryPurpose, run_exchange};
+use crate::environment::queries::QueryPurpose;
 use perjury_clients::protocol::secrets::Secrets;
 use perjury_clients::protocol::{Exchange, Reply, Responder};
-use perjury_system_file::syntax::absolute_url;
-use perjury_system_file::{CLIENT_PREFIX, RequestTemplate, unprotect};
+use perjury_system_file::syntax::{Line, absolute_url};
+use perjury_system_file::{RequestTemplate, unprotect};
 
 /// A program, and the request that checks it.
 pub(super) struct Subject {
@@ -48,11 +48,9 @@ impl Subject {
         query.request = self.secrets.redact(&unprotect(line));
         let response = steps.exchange(index, line.to_owned(), limit, QueryPurpose::DataCheck)?;
         query.ended_ns = self.now_ns();
-        let reply = match run_exchange(&response) {
-            Exchange::Answered(reply) => reply.clone(),
-            Exchange::NotDone(why) | Exchange::Unknown(why) => {
-                return Err(response.fail.clone().unwrap_or_else(|| why.clone()));
-            }
+        let reply = match response.exchange().into_owned() {
+            Exchange::Answered(reply) => reply,
+            Exchange::NotDone(why) | Exchange::Unknown(why) => return Err(why),
         };
         let Some(Responder { name, is_redirected }) = reply.responder.as_deref().cloned() else {
             // A command runs on the program's node.
@@ -71,7 +69,7 @@ impl Subject {
                 None => (name, true),
             }
         })?;
-        let names_server = absolute_url(line.trim_start_matches(CLIENT_PREFIX)).is_some();
+        let names_server = absolute_url(Line::parse(line).text()).is_some();
         let names_node = ["name", "index"]
             .iter()
             .any(|name| self.request.text.template.uses(name));

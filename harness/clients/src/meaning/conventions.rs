@@ -1,10 +1,10 @@
-//! Many services report a rejection in a response with the status OK: `success: false`, or a `leader_hint`.
+//! The words by which responses commonly report an error: `success: false` in a typed message, or `ERR` in a line of text.
 //!
-//! These conventions never make a response a definite failure. A field that the system file interprets itself is exempt.
+//! Released system files rely on them, so they stay, but they get no more words. They never make a response a definite failure.
 
 use serde_json::Value as Json;
 
-use perjury_system_file::Expression;
+use crate::protocol::abbreviate;
 
 /// All names are in lower case and without underscores.
 const SUCCESS: [&str; 11] = [
@@ -129,7 +129,7 @@ pub(crate) fn make_unforeseen(message: &mut Json, field: &str) -> Option<String>
 }
 
 /// Whether the value of an enum means success.
-pub(super) fn is_success(value: &str) -> bool {
+pub(crate) fn is_success(value: &str) -> bool {
     signal("status", &value.into()) == Some(Signal::Success)
 }
 
@@ -155,14 +155,11 @@ pub(crate) fn is_missing(response: &Json) -> bool {
     })
 }
 
-/// Whether an expression reads a field of this name.
-pub(crate) fn is_used(field: &str, expression: &Expression) -> bool {
-    let mut accesses = expression.source().split(['.', '[']).skip(1);
-    accesses.any(|access| {
-        access
-            .trim_start_matches(['"', '\''])
-            .split(|c: char| !c.is_alphanumeric() && c != '_')
-            .next()
-            == Some(field)
-    })
+/// Whether text that no pattern matches is an error, and not a damaged result.
+pub(super) fn is_error_text(text: &str) -> bool {
+    let text = simplify(&abbreviate(text, super::MAX_QUOTED_CHARS));
+    WORDS_OF_ERRORS
+        .iter()
+        .chain(&["busy"])
+        .any(|word| text.contains(word))
 }

@@ -1,0 +1,312 @@
+//! Reduces a response to its form: its status, its fields, and the values of its flags and codes.
+//!
+//! Nothing here knows the name of a field. A value is data if the operation's expression returns it, or if it keeps changing.
+
+use std::collections::HashMap;
+use std::sync::{LazyLock, Mutex, PoisonError};
+
+use perjury_system_file::Expression;
+use perjury_verdict::responses::{DATA, Form, MASK, Meaning, VARIES};
+use regex::Regex;
+use serde_json::{Map, Value as Json};
+
+use super::{Decision, Outcome, Purpose, Rules, normalize};
+use crate::message::PRECONDITION;
+use crate::protocol::secrets::{REDACTED, Secrets, is_secret_name};
+use crate::protocol::text::recognize;
+use crate::protocol::{Exchange, Format, Reply, abbreviate};
+
+/// The limits of one form. Of a list, it has only the first element.
+const MAX_FIELDS: usize = 32;
+const MAX_DEPTH: usize = 4;
+const MAX_CHARS: usize = 80;
+
+/// The number of forms in a run. A fifth of them may be errors.
+const MAX_FORMS: usize = 500;
+
+/// A field with more values than this keeps only those that make up a fifth of its responses.
+const MAX_NUMBERS: usize = 3;
+const MAX_STRINGS: usize = 8;
+
+/// Larger numbers are IDs or times.
+const MAX_CODE: i64 = 999_999;
+
+/// How much of a string is searched for credentials, one of which may begin in the part that is kept.
+const MAX_REDACTED_BYTES: usize = 4096;
+
+/// The forms that the clients have seen.
+#[derive(Debug, Default)]
+pub struct Forms(Mutex<Table>);
+
+#[derive(Debug, Default)]
+struct Table {
+    numbers: HashMap<Form, u16>,
+    errors: usize,
+    /// By operation and meaning, and then by field.
+    fields: HashMap<(String, Meaning), HashMap<String, Values>>,
+}
+
+/// The first values of a field, each with its count.
+#[derive(Debug, Default)]
+struct Values {
+    known: Vec<(Json, u64)>,
+    total: u64,
+    has_more: bool,
+}
+
+impl Values {
+    fn keep(&mut self, value: Json, limit: usize) -> Json {
+        self.total += 1;
+        if self.known.len() < limit && self.known.iter().all(|(known, _)| *known != value) {
+            self.known.push((value.clone(), 0));
+        }
+        let Some((_, count)) = self.known.iter_mut().find(|(known, _)| *known == value) else {
+            self.has_more = true;
+            return VARIES.into();
+        };
+        *count += 1;
+        if self.has_more && *count * 5 < self.total {
+            VARIES.into()
+        } else {
+            value
+        }
+    }
+}
+
+/// One response to an operation.
+pub(crate) struct Sample<'a> {
+    pub rules: Rules<'a>,
+    pub variant: usize,
+    pub pattern: Option<&'a Regex>,
+    pub reply: &'a Reply,
+    pub decision: &'a Decision,
+}
+
+impl Forms {
+    /// Returns the number of a response's form, and the form if it is new. Returns nothing if there are too many.
+    pub(crate) fn record(&self, sample: &Sample<'_>, secrets: &Secrets) -> Option<(u16, Option<Form>)> {
+        let (rules, reply, meaning) = (sample.rules, sample.reply, sample.meaning(sample.decision));
+        let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_data = rules.purpose.returns_data() && meaning != Meaning::Error;
+        let mut outliner = Outliner {
+            values: table.fields.entry((rules.f.to_owned(), meaning)).or_default(),
+            data: match rules.result {
+                _ if !is_data => Vec::new(),
+                Some(result) if result.uses("json") => result.json_paths().collect(),
+                _ => vec![&[]],
+            },
+            key: rules.key,
+            secrets,
+            fields: 0,
+        };
+        let body = match reply.format {
+            Format::Value if reply.error.is_none() => DATA.into(),
+            Format::Document | Format::Message if !reply.json.is_null() => {
+                outliner.outline(&reply.json, &mut Vec::new())
+            }
+            // A bare value is data, but words in its place may be a rejection.
+            _ => match outliner.mask(&reply.text) {
+                text if is_data
+                    && (reply.messages.is_some()
+                        || !text.contains(char::is_alphabetic)
+                        || normalize(text.as_str().into()).is_null()) =>
+                {
+                    DATA.into()
+                }
+                text => outliner.keep(text.into(), &[]),
+            },
+        };
+        let status = if reply.status == 0 {
+            reply.code.clone()
+        } else {
+            reply.status.into()
+        };
+        let mut form = Form {
+            f: rules.f.to_owned(),
+            variant: sample.variant,
+            status,
+            is_error: reply.error.is_some(),
+            body,
+            meaning,
+            rule: sample.decision.rule.to_owned(),
+            is_declared: false,
+        };
+        if let Some(number) = table.numbers.get(&form) {
+            return Some((*number, None));
+        }
+        table.errors += usize::from(meaning == Meaning::Error);
+        if table.numbers.len() >= MAX_FORMS || meaning == Meaning::Error && table.errors > MAX_FORMS / 5 {
+            return None;
+        }
+        let number = table.numbers.len() as u16;
+        table.numbers.insert(form.clone(), number);
+        drop(table);
+        form.is_declared = sample.is_declared(meaning);
+        Some((number, Some(form)))
+    }
+}
+
+impl Sample<'_> {
+    fn meaning(&self, decision: &Decision) -> Meaning {
+        match &decision.outcome {
+            Outcome::Ok(_) if !self.rules.purpose.returns_data() => Meaning::Done,
+            Outcome::Ok(result) if is_nothing(result) && self.rules.purpose != Purpose::Call => {
+                Meaning::Nothing
+            }
+            Outcome::Ok(_) => Meaning::Value,
+            Outcome::Failed(why) if why == PRECONDITION => Meaning::Refused,
+            _ => Meaning::Error,
+        }
+    }
+
+    /// Whether the protocol or the file gives the body this meaning: a rule would decide otherwise if a part of it were different.
+    fn is_declared(&self, meaning: Meaning) -> bool {
+        let (rules, reply) = (self.rules, self.reply);
+        let reworded = |text: String| Reply {
+            text,
+            ..reply.clone()
+        };
+        if reply.format == Format::Text {
+            let longer = recognize(
+                self.pattern,
+                Exchange::Answered(reworded(format!("{} unforeseen", reply.text))),
+            );
+            if meaning == Meaning::Value || self.meaning(&rules.interpret(&longer)) != meaning {
+                return true;
+            }
+        }
+        // The expression of a `cas` says that it did not succeed, but not why.
+        let result = rules.result.filter(|_| meaning == Meaning::Done);
+        let differs = |other: &Reply| {
+            let depends = |rule: &Expression| rules.accepts(rule, reply) != rules.accepts(rule, other);
+            [rules.ok, rules.fail, result].into_iter().flatten().any(depends)
+        };
+        let mut changed = changes(&reply.json, 0).into_iter().take(4 * MAX_FIELDS);
+        reply.format == Format::Value
+            || self.decision.rule == "precondition"
+            || differs(&reworded("?".to_owned()))
+            || changed.any(|json| {
+                differs(&Reply {
+                    json,
+                    ..reply.clone()
+                })
+            })
+    }
+}
+
+fn is_nothing(result: &Json) -> bool {
+    match result {
+        Json::Array(values) => values.iter().all(is_nothing),
+        other => normalize(other.clone()).is_null(),
+    }
+}
+
+/// Copies of a value that differ from it in one place.
+fn changes(value: &Json, depth: usize) -> Vec<Json> {
+    let replace = |part: &Json, set: &dyn Fn(&mut Json, Json)| {
+        let copies = changes(part, depth + 1).into_iter().map(|part| {
+            let mut copy = value.clone();
+            set(&mut copy, part);
+            copy
+        });
+        Vec::from_iter(copies)
+    };
+    match value {
+        _ if depth > MAX_DEPTH => Vec::new(),
+        Json::Bool(flag) => vec![(!flag).into()],
+        Json::Number(_) => vec![0.into(), (MAX_CODE + 1).into()],
+        Json::Object(fields) if !fields.is_empty() => {
+            let fields = fields.iter().take(MAX_FIELDS);
+            fields
+                .flat_map(|(name, part)| replace(part, &|copy, part| copy[name] = part))
+                .collect()
+        }
+        Json::Array(parts) if !parts.is_empty() => replace(&parts[0], &|copy, part| copy[0] = part),
+        _ => vec!["?".into()],
+    }
+}
+
+struct Outliner<'a> {
+    values: &'a mut HashMap<String, Values>,
+    /// The fields that hold the result.
+    data: Vec<&'a [&'static str]>,
+    key: &'a str,
+    secrets: &'a Secrets,
+    fields: usize,
+}
+
+impl Outliner<'_> {
+    fn outline<'j>(&mut self, value: &'j Json, path: &mut Vec<&'j str>) -> Json {
+        match value {
+            _ if self.data.iter().any(|data| data == path) || path.len() > MAX_DEPTH => DATA.into(),
+            Json::Object(fields) => {
+                let mut outline = Map::new();
+                for (name, value) in fields {
+                    self.fields += 1;
+                    if self.fields > MAX_FIELDS {
+                        break;
+                    }
+                    path.push(name);
+                    let value = match value.is_string() && *value != "" && is_secret_name(name) {
+                        true => REDACTED.into(),
+                        false => self.outline(value, path),
+                    };
+                    path.pop();
+                    // The keys of a map are data.
+                    let is_name = name.starts_with(|letter: char| !letter.is_ascii_digit())
+                        && name != self.key
+                        && name.len() <= MAX_CHARS;
+                    outline.insert(
+                        if is_name {
+                            self.secrets.redact(name)
+                        } else {
+                            MASK.to_owned()
+                        },
+                        value,
+                    );
+                }
+                outline.into()
+            }
+            Json::Array(values) => values
+                .iter()
+                .take(1)
+                .map(|first| self.outline(first, path))
+                .collect(),
+            Json::String(text) if text.parse::<i64>().is_err() => {
+                let text = self.mask(text);
+                self.keep(text.into(), path)
+            }
+            other => self.keep(other.clone(), path),
+        }
+    }
+
+    /// The start of a text, without credentials, keys, numbers, IDs and padded values.
+    fn mask(&self, text: &str) -> String {
+        static NUMBERS: LazyLock<Regex> = LazyLock::new(|| {
+            let number = r"(?:[0-9]+_[[:word:]]*|[[:alnum:]]*[0-9][[:alnum:]]*|#)";
+            Regex::new(&format!(r#"{number}(?:[-.:,"' ]{{1,4}}{number})*"#)).expect("a valid pattern")
+        });
+        let end = (0..=MAX_REDACTED_BYTES.min(text.len())).rfind(|end| text.is_char_boundary(*end));
+        let mut text = self.secrets.redact(&text[..end.unwrap_or(0)]);
+        if self.key.len() > 1 {
+            text = text.replace(self.key, MASK);
+        }
+        abbreviate(&NUMBERS.replace_all(&text, MASK), MAX_CHARS)
+    }
+
+    /// A flag or a code, unless its field keeps changing.
+    fn keep(&mut self, value: Json, path: &[&str]) -> Json {
+        let number = value.as_i64().or_else(|| value.as_str()?.parse().ok());
+        let limit = match number {
+            _ if value.is_null() || value.is_boolean() || value == "" || number == Some(0) => return value,
+            Some(number) if (-MAX_CODE..=MAX_CODE).contains(&number) => MAX_NUMBERS,
+            None if value.is_string() => MAX_STRINGS,
+            _ => return VARIES.into(),
+        };
+        let path = path.join(".");
+        if self.values.len() >= MAX_FORMS && !self.values.contains_key(&path) {
+            return VARIES.into();
+        }
+        self.values.entry(path).or_default().keep(value, limit)
+    }
+}

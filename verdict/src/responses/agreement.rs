@@ -1,0 +1,170 @@
+//! Whether the rest of a history agrees with the outcome of one operation. This only ranks forms, and decides no verdict.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use perjury_checker::{Function, History, Key, Operation, Outcome, Value};
+
+/// A key and one of its values.
+pub type Entry<'h> = (Option<&'h Key>, &'h Value);
+
+/// What a history shows of one key. Times are the indexes of events.
+#[derive(Default)]
+struct KeyFacts<'h> {
+    /// The first operation that may have changed it.
+    first_change: Option<&'h Operation>,
+    is_deleted: bool,
+    /// The reads that found something, in the order of their invocations.
+    reads: Vec<(&'h Operation, &'h Value)>,
+    /// When the write of each value returned.
+    writes: BTreeMap<&'h Value, u64>,
+    /// The single values and the messages that clients got.
+    seen: BTreeSet<&'h Value>,
+}
+
+pub(super) struct Facts<'h>(BTreeMap<Option<&'h Key>, KeyFacts<'h>>);
+
+fn is_empty(value: &Value) -> bool {
+    *value == Value::Nil || elements(value).is_empty()
+}
+
+impl<'h> Facts<'h> {
+    pub fn of(history: &'h History) -> Self {
+        let mut keys: BTreeMap<_, KeyFacts<'_>> = BTreeMap::new();
+        for operation in &history.operations {
+            for (key, value) in written_by(operation) {
+                let facts = keys.entry(key).or_default();
+                facts.first_change.get_or_insert(operation);
+                facts.writes.insert(value, operation.returned());
+            }
+            let is_ok = operation.completion.outcome == Outcome::Ok;
+            for (key, value) in results_of(operation)
+                .into_iter()
+                .filter(|(_, value)| is_ok && !is_empty(value))
+            {
+                let facts = keys.entry(key).or_default();
+                facts.reads.push((operation, value));
+                facts
+                    .seen
+                    .extend((!matches!(value, Value::List(_))).then_some(value));
+            }
+            let facts = keys.entry(operation.key.as_ref()).or_default();
+            match operation.f.name() {
+                "read" | "txn" | "watch" => {}
+                // A message may follow its offset.
+                "dequeue" | "poll" => facts.seen.extend(
+                    elements(&operation.completion.value)
+                        .iter()
+                        .filter_map(|one| elements(one).last()),
+                ),
+                f => {
+                    facts.first_change.get_or_insert(operation);
+                    facts.is_deleted |= f == "delete";
+                }
+            }
+        }
+        Facts(keys)
+    }
+
+    /// Whether nothing was written to its key before it.
+    pub fn is_first_change(&self, operation: &Operation) -> bool {
+        let first = self
+            .0
+            .get(&operation.key.as_ref())
+            .and_then(|facts| facts.first_change);
+        first.is_some_and(|first| first.id == operation.id)
+    }
+
+    /// Whether other operations confirm or contradict its outcome, if they do either.
+    pub fn agree_with(&self, operation: &Operation) -> Option<bool> {
+        if let Some(&(key, value)) = written_by(operation).first() {
+            let facts = self.0.get(&key)?;
+            return match operation.completion.outcome {
+                Outcome::Ok => facts.shows_write(operation, value),
+                _ => facts.seen.contains(value).then_some(false),
+            };
+        }
+        if let Some(&(key, value)) = results_of(operation).first() {
+            return self
+                .0
+                .get(&key)
+                .map_or(Some(true), |facts| facts.allows_read(operation, value));
+        }
+        let facts = self.0.get(&operation.key.as_ref())?;
+        matches!(operation.f.name(), "enqueue" | "send").then(|| facts.seen.contains(&operation.argument))
+    }
+}
+
+impl KeyFacts<'_> {
+    fn shows_write(&self, write: &Operation, value: &Value) -> Option<bool> {
+        let next = self
+            .reads
+            .partition_point(|(read, _)| read.invoked.index < write.returned());
+        match self.reads.get(next) {
+            Some((_, Value::List(list))) => Some(list.contains(value)),
+            Some((_, found)) if self.writes.get(found).is_some_and(|at| *at < write.invoked.index) => {
+                Some(false)
+            }
+            _ => self.seen.contains(value).then_some(true),
+        }
+    }
+
+    fn allows_read(&self, read: &Operation, value: &Value) -> Option<bool> {
+        if !is_empty(value) {
+            // Workloads write positive integers, which a default or a message is not.
+            return Some(matches!(value, Value::Int(1..) | Value::List(_)));
+        }
+        if self
+            .first_change
+            .is_none_or(|first| read.returned() < first.invoked.index)
+        {
+            return Some(true);
+        }
+        let was_found = self
+            .reads
+            .first()
+            .is_some_and(|(first, _)| first.returned() < read.invoked.index);
+        (was_found && !self.is_deleted).then_some(false)
+    }
+}
+
+/// The steps of a transaction that are called one of `names`.
+fn steps<'h>(transaction: &'h Value, names: &[&str]) -> Vec<Entry<'h>> {
+    let step = |step: &'h Value| match elements(step) {
+        [Value::Text(name), Value::Text(key), value] if names.contains(&&**name) => Some((Some(key), value)),
+        _ => None,
+    };
+    elements(transaction).iter().filter_map(step).collect()
+}
+
+fn elements(value: &Value) -> &[Value] {
+    match value {
+        Value::List(elements) => elements,
+        value => std::slice::from_ref(value),
+    }
+}
+
+/// What an operation writes. Increments and deletes are left out: a read does not identify which of them it saw.
+pub fn written_by(write: &Operation) -> Vec<Entry<'_>> {
+    let key = write.key.as_ref();
+    match (&write.f, &write.argument) {
+        (Function::Txn, transaction) => steps(transaction, &["w", "append"]),
+        (Function::Cas, pair) => Vec::from_iter(elements(pair).get(1).map(|new| (key, new))),
+        (Function::Write | Function::Append | Function::Add, value) => vec![(key, value)],
+        _ => Vec::new(),
+    }
+}
+
+/// The result of each read in an operation.
+fn results_of(read: &Operation) -> Vec<Entry<'_>> {
+    match read.f {
+        Function::Txn => steps(&read.completion.value, &["r"]),
+        Function::Read => vec![(read.key.as_ref(), &read.completion.value)],
+        _ => Vec::new(),
+    }
+}
+
+/// The values and the elements of lists that an operation read.
+pub fn read_by(read: &Operation) -> impl Iterator<Item = Entry<'_>> {
+    let results = results_of(read).into_iter();
+    results.flat_map(|(key, value)| elements(value).iter().map(move |element| (key, element)))
+}

@@ -1,0 +1,323 @@
+//! Finds the unusual forms among those that were taken to mean the same.
+//!
+//! The usual form is the one that the history agrees with best, which need not be the most frequent: two followers reject more
+//! requests than their leader serves. Another form is unusual if it differs from that one in a way that is rare, or that the history
+//! does not confirm.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use perjury_checker::History;
+use serde_json::Value as Json;
+
+use super::agreement::Facts;
+use super::{DATA, Form, Meaning, Responses, VARIES, suggestion};
+use crate::words::plural;
+
+/// A difference is frequent if one in this many responses has it.
+const FREQUENT: u64 = 5;
+
+/// It is confirmed by this many operations, if at most a tenth more of them are contradicted than with the usual form.
+const MIN_CONFIRMED: u64 = 10;
+const TOLERATED_SHARE: f64 = 0.1;
+
+/// A form's flags and codes, by the expression that reads each.
+pub(super) type Marks = BTreeMap<String, Json>;
+
+/// A field with its value, or without one if it is absent.
+pub(super) type Difference<'a> = (&'a str, Option<&'a Json>);
+
+/// The responses that have the same marks and meaning.
+pub(super) struct Group<'a> {
+    pub form: &'a Form,
+    pub marks: Marks,
+    count: u64,
+    operations: Vec<usize>,
+    all: Tally,
+    /// Of the first writes of keys, whose responses may say so.
+    first_writes: Tally,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Tally {
+    confirmed: u64,
+    contradicted: u64,
+}
+
+impl Tally {
+    fn add(&mut self, agrees: Option<bool>) {
+        self.confirmed += u64::from(agrees == Some(true));
+        self.contradicted += u64::from(agrees == Some(false));
+    }
+
+    /// The share that was contradicted. It is a half without any evidence.
+    fn doubt(self) -> f64 {
+        (self.contradicted + 1) as f64 / (self.confirmed + self.contradicted + 2) as f64
+    }
+}
+
+fn is_comparable(one: &Form, other: &Form) -> bool {
+    (&one.f, one.variant, one.meaning) == (&other.f, other.variant, other.meaning)
+}
+
+fn marks_of(form: &Form) -> Marks {
+    fn add(marks: &mut Marks, path: String, value: &Json) {
+        match value {
+            Json::Object(fields) if !fields.is_empty() || path == "json" => {
+                fields
+                    .iter()
+                    .for_each(|(name, value)| add(marks, suggestion::field(&path, name), value));
+            }
+            Json::Array(values) if !values.is_empty() => add(marks, path + "[0]", &values[0]),
+            _ if *value == DATA => {}
+            _ => drop(marks.insert(path, value.clone())),
+        }
+    }
+    let mut marks = Marks::new();
+    add(
+        &mut marks,
+        if form.body.is_string() { "text" } else { "json" }.to_owned(),
+        &form.body,
+    );
+    if form.is_error {
+        marks.insert(
+            if form.status.is_number() { "status" } else { "code" }.to_owned(),
+            form.status.clone(),
+        );
+    }
+    marks
+}
+
+/// The marks of each form. The first values of a field that turned out to keep changing are no marks.
+fn settled_marks(responses: &Responses) -> Vec<Marks> {
+    let all = Vec::from_iter(responses.forms.iter().map(|seen| (seen, marks_of(&seen.form))));
+    let settled = all.iter().map(|(own, marks)| {
+        let peers = Vec::from_iter(
+            all.iter()
+                .filter(|(other, _)| is_comparable(&own.form, &other.form)),
+        );
+        let total: u64 = peers.iter().map(|(seen, _)| seen.count).sum();
+        let mut marks = marks.clone();
+        for (path, value) in &mut marks {
+            let count = |value: &Json| -> u64 {
+                let same = peers.iter().filter(|(_, marks)| marks.get(path) == Some(value));
+                same.map(|(seen, _)| seen.count).sum()
+            };
+            let is_default =
+                value.is_null() || value.is_boolean() || *value == "" || *value == 0 || *value == "0";
+            if !is_default && count(&VARIES.into()) > 0 && count(value) * FREQUENT < total {
+                *value = VARIES.into();
+            }
+        }
+        marks
+    });
+    settled.collect()
+}
+
+pub(super) struct Comparison<'a> {
+    groups: Vec<Group<'a>>,
+    ok: Option<&'a str>,
+}
+
+impl<'a> Comparison<'a> {
+    pub fn new(responses: &'a Responses, history: &History) -> Self {
+        let (mut groups, mut group_of) = (Vec::<Group<'_>>::new(), Vec::new());
+        for (seen, marks) in responses.forms.iter().zip(settled_marks(responses)) {
+            let form = &seen.form;
+            let is_same = |group: &Group<'_>| {
+                is_comparable(group.form, form)
+                    && group.form.is_declared == form.is_declared
+                    && group.marks == marks
+            };
+            let index = groups.iter().position(is_same).unwrap_or(groups.len());
+            if index == groups.len() {
+                let (all, first_writes) = Default::default();
+                groups.push(Group {
+                    form,
+                    marks,
+                    count: 0,
+                    operations: Vec::new(),
+                    all,
+                    first_writes,
+                });
+            }
+            groups[index].count += seen.count;
+            groups[index].all.confirmed += if form.meaning == Meaning::Nothing {
+                seen.probes
+            } else {
+                0
+            };
+            group_of.push(index);
+        }
+        let mut comparison = Comparison {
+            groups,
+            ok: responses.ok.as_deref(),
+        };
+        // Most runs have one form for each meaning.
+        if comparison
+            .groups
+            .iter()
+            .any(|group| !group.form.is_declared && comparison.ranked(group.form).len() > 1)
+        {
+            let facts = Facts::of(history);
+            for operation in &history.operations {
+                let Some(index) = responses.index_of(operation) else {
+                    continue;
+                };
+                let (group, agrees) = (
+                    &mut comparison.groups[group_of[index]],
+                    facts.agree_with(operation),
+                );
+                group.operations.push(operation.id);
+                group.all.add(agrees);
+                group
+                    .first_writes
+                    .add(agrees.filter(|_| facts.is_first_change(operation)));
+            }
+        }
+        comparison
+    }
+
+    /// The groups with the meaning of this form, beginning with the usual one.
+    fn ranked(&self, form: &Form) -> Vec<&Group<'a>> {
+        let comparable = self
+            .groups
+            .iter()
+            .filter(|group| form.meaning != Meaning::Error && is_comparable(group.form, form));
+        let mut groups = Vec::from_iter(comparable);
+        // A rare form may be lucky enough never to be contradicted.
+        let total: u64 = groups.iter().map(|group| group.count).sum();
+        let rank = |group: &Group<'_>| {
+            let doubt = group.all.doubt()
+                + if group.count * 4 * FREQUENT < total {
+                    TOLERATED_SHARE
+                } else {
+                    0.0
+                };
+            ((doubt / TOLERATED_SHARE) as u64, u64::MAX - group.count)
+        };
+        groups.sort_by_cached_key(|group| rank(group));
+        groups
+    }
+
+    /// The usual group for a form. If nothing confirms the first, the alternative is the second.
+    fn usual(&self, form: &Form, is_alternative: bool) -> Option<&Group<'a>> {
+        match self.ranked(form)[..] {
+            [first, second, ..]
+                if is_alternative
+                    && first.all.confirmed == 0
+                    && second.count * 2 * FREQUENT >= first.count =>
+            {
+                Some(second)
+            }
+            [first, ..] => Some(first),
+            [] => None,
+        }
+    }
+
+    /// Whether responses with this difference are known to mean what they seem to.
+    fn is_ordinary(&self, (path, value): Difference<'_>, group: &Group<'_>, usual: &Group<'_>) -> bool {
+        let has = |other: &&Group<'_>| other.marks.get(path) == value;
+        let found = Form {
+            meaning: Meaning::Value,
+            ..group.form.clone()
+        };
+        // A damaged key may be empty in a response that looks like any other.
+        let with_value = self
+            .usual(&found, false)
+            .filter(|_| group.form.meaning == Meaning::Nothing);
+        let peers = self.ranked(group.form).into_iter();
+        let first_write = peers
+            .max_by_key(|peer| peer.first_writes.confirmed)
+            .filter(|peer| peer.first_writes.doubt() < 0.3);
+        if with_value.into_iter().chain(first_write).any(|other| has(&other)) {
+            return true;
+        }
+        // A field such as a term is in the responses to other operations too.
+        let is_related = |other: &&Group<'_>| {
+            matches!(other.form.meaning, Meaning::Done | Meaning::Value)
+                && (value.is_some() || other.form.f == group.form.f)
+        };
+        let carriers = Vec::from_iter(self.groups.iter().filter(is_related).filter(has));
+        let is_frequent = carriers.iter().any(|carrier| {
+            let peers = self.ranked(carrier.form);
+            let count: u64 = peers.iter().copied().filter(has).map(|peer| peer.count).sum();
+            count * FREQUENT >= peers.iter().map(|peer| peer.count).sum()
+        });
+        let tally = Tally {
+            confirmed: carriers.iter().map(|carrier| carrier.all.confirmed).sum(),
+            contradicted: carriers.iter().map(|carrier| carrier.all.contradicted).sum(),
+        };
+        let usual_doubt = if usual.all.confirmed > 0 {
+            usual.all.doubt()
+        } else {
+            0.0
+        };
+        is_frequent && tally.confirmed >= MIN_CONFIRMED && tally.doubt() <= usual_doubt + TOLERATED_SHARE
+    }
+
+    /// What makes a group unusual.
+    fn differences<'g>(&'g self, group: &'g Group<'a>, is_alternative: bool) -> Vec<Difference<'g>> {
+        let usual = self.usual(group.form, is_alternative);
+        let Some(usual) = usual.filter(|_| !group.form.is_declared && !group.operations.is_empty()) else {
+            return Vec::new();
+        };
+        let paths = BTreeSet::from_iter(group.marks.keys().chain(usual.marks.keys()));
+        let all = paths
+            .into_iter()
+            .map(|path| (path.as_str(), group.marks.get(path)));
+        all.filter(|(path, value)| {
+            usual.marks.get(*path) != *value && !self.is_ordinary((path, *value), group, usual)
+        })
+        .collect()
+    }
+
+    /// The indexes of the unusual groups, in the likely reading and in the alternative.
+    pub fn readings(&self) -> [BTreeSet<usize>; 2] {
+        [false, true].map(|is_alternative| {
+            let is_unusual =
+                |index: &usize| !self.differences(&self.groups[*index], is_alternative).is_empty();
+            (0..self.groups.len()).filter(is_unusual).collect()
+        })
+    }
+
+    pub fn operations(&self, groups: &BTreeSet<usize>) -> impl Iterator<Item = usize> {
+        groups
+            .iter()
+            .flat_map(|index| self.groups[*index].operations.iter().copied())
+    }
+
+    /// Both forms, and the line that rejects the unusual ones. `shown` are the operations of the counterexamples.
+    pub fn describe(&self, unusual: &BTreeSet<usize>, shown: &BTreeSet<usize>) -> String {
+        let is_alternative = *unusual != self.readings()[0];
+        let groups = unusual.iter().map(|index| &self.groups[*index]);
+        let is_shown = |group: &Group<'_>| group.operations.iter().any(|id| shown.contains(id));
+        let example = groups
+            .clone()
+            .max_by_key(|group| (is_shown(group), group.all.contradicted, group.count));
+        let Some((example, usual)) =
+            example.and_then(|group| Some((group, self.usual(group.form, is_alternative)?)))
+        else {
+            return "the responses have unusual forms".to_owned();
+        };
+        let others = self
+            .groups
+            .iter()
+            .enumerate()
+            .filter(|(index, group)| !unusual.contains(index) && group.form.meaning != Meaning::Error);
+        let others = Vec::from_iter(others.map(|(_, group)| group));
+        let conditions = groups.filter_map(|group| {
+            suggestion::condition(group, &self.differences(group, is_alternative), &others)
+        });
+        let line = suggestion::line(self.ok, conditions.collect());
+        format!(
+            "two kinds of responses to `{}` were taken for {}\nusual ({}): {}\nunusual ({}): {}\n\
+             hint: if the second is normal too, name its values in `ok`. If it is a rejection, {line}",
+            example.form.f,
+            example.form.meaning.words(),
+            plural(usual.count, "time"),
+            usual.form,
+            plural(example.count, "time"),
+            example.form,
+        )
+    }
+}

@@ -1,0 +1,285 @@
+//! The forms of the responses to a run's operations, and whether a violation rests on an unusual one.
+//!
+//! A system may report a rejection in a way that its system file does not describe, such as `"success": false` with the status
+//! 200. No name or word is interpreted here. Forms are compared with each other, and with what the rest of the history shows.
+
+mod agreement;
+mod comparison;
+mod suggestion;
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use perjury_checker::anomaly::Classified;
+use perjury_checker::{Finding, History, Operation, Outcome, Verdict};
+use perjury_workloads::{Gap, GapKind};
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use crate::checked::Checked;
+pub use agreement::{Entry, read_by, written_by};
+use comparison::Comparison;
+
+/// In a form, stands for the operation's result.
+pub const DATA: &str = "…";
+
+/// Stands for the value of a field that keeps changing.
+pub const VARIES: &str = "*";
+
+/// Stands for a number, an ID or a key in a text.
+pub const MASK: &str = "#";
+
+/// A counterexample quotes at most this many responses.
+const MAX_QUOTES: usize = 4;
+
+/// What a response was taken to mean.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Meaning {
+    /// The operation took effect.
+    Done,
+    /// It returned something.
+    Value,
+    /// It found nothing.
+    Nothing,
+    /// Its condition did not hold.
+    Refused,
+    /// It failed, or its outcome is not known.
+    #[default]
+    #[serde(other)]
+    Error,
+}
+
+impl Meaning {
+    /// The same for a sentence.
+    pub fn words(self) -> &'static str {
+        match self {
+            Meaning::Done => "a success",
+            Meaning::Value => "a result",
+            Meaning::Nothing => "an empty result",
+            Meaning::Refused => "a failed condition",
+            Meaning::Error => "an error",
+        }
+    }
+}
+
+/// What similar responses to one request have in common. It has no credentials.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Form {
+    /// The operation's key in the system file.
+    pub f: String,
+    /// The index among its equivalent requests.
+    pub variant: usize,
+    /// The status, or the protocol's code.
+    pub status: Json,
+    /// Whether that is an error of the protocol.
+    pub is_error: bool,
+    /// The JSON or the text, with placeholders for all but its flags and codes.
+    pub body: Json,
+    /// What it was taken to mean.
+    pub meaning: Meaning,
+    /// The rule that decided that.
+    pub rule: String,
+    /// Whether the protocol or the system file says so of this body.
+    pub is_declared: bool,
+}
+
+impl fmt::Display for Form {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = |value: &Json| match value {
+            Json::Null => String::new(),
+            Json::String(text) => text.clone(),
+            other => other
+                .to_string()
+                .replace(&format!("\"{DATA}\""), DATA)
+                .replace(&format!("\"{VARIES}\""), VARIES),
+        };
+        let line = format!("{} {}", text(&self.status), text(&self.body));
+        f.write_str(&perjury_checker::words::sanitize(line.trim(), 400))
+    }
+}
+
+/// A form, and how often it was seen.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SeenForm {
+    /// The form.
+    #[serde(flatten)]
+    pub form: Form,
+    /// The number of responses.
+    pub count: u64,
+    /// How many of them were to probes, whose key nobody writes.
+    pub probes: u64,
+}
+
+/// The responses that the built-in clients got.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Responses {
+    /// Their forms.
+    pub forms: Vec<SeenForm>,
+    /// The form of each operation's last response.
+    operations: FormNumbers,
+    /// The system file's `ok`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ok: Option<String>,
+}
+
+/// By operation: 1 more than the index of a form, or 0. It is stored as one string, and not with a line for each.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+struct FormNumbers(Vec<u32>);
+
+impl From<String> for FormNumbers {
+    fn from(text: String) -> Self {
+        FormNumbers(
+            text.split_whitespace()
+                .map(|number| number.parse().unwrap_or(0))
+                .collect(),
+        )
+    }
+}
+
+impl From<FormNumbers> for String {
+    fn from(numbers: FormNumbers) -> Self {
+        Vec::from_iter(numbers.0.iter().map(u32::to_string)).join(" ")
+    }
+}
+
+fn is_invalid(findings: &[Classified]) -> bool {
+    findings.iter().any(|finding| finding.verdict == Verdict::Invalid)
+}
+
+impl Responses {
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.forms.is_empty()
+    }
+
+    /// Records the form of an operation's response. Its number counts from the end of `forms`, to which it is added later.
+    pub fn record(&mut self, operation: usize, form: Option<u16>) {
+        let numbers = &mut self.operations.0;
+        if form.is_some() && numbers.len() <= operation {
+            numbers.resize(operation + 1, 0);
+        }
+        if let Some(number) = numbers.get_mut(operation) {
+            *number = form.map_or(0, |form| self.forms.len() as u32 + u32::from(form) + 1);
+        }
+    }
+
+    /// The same for a history that ends after this many operations.
+    #[must_use]
+    pub fn truncated(&self, operations: usize) -> Self {
+        let mut responses = self.clone();
+        responses.operations.0.truncate(operations);
+        responses
+    }
+
+    /// The index of the form of an operation's response, unless its outcome is indeterminate.
+    fn index_of(&self, operation: &Operation) -> Option<usize> {
+        let index = (*self.operations.0.get(operation.id)? as usize).checked_sub(1)?;
+        let is_known = self.forms.get(index)?.form.meaning != Meaning::Error;
+        (is_known && operation.completion.outcome != Outcome::Info).then_some(index)
+    }
+
+    /// Checks a history with `check`, and quotes the responses in its counterexamples.
+    ///
+    /// After a violation, it checks again with the operations that got unusual responses as indeterminate. If there still is one, it
+    /// returns that, since it rests on ordinary responses. Otherwise it records that the first does not.
+    pub fn check(&self, history: &History, check: &dyn Fn(&History) -> Vec<Classified>) -> Checked {
+        let mut findings = check(history);
+        let mut doubt = None;
+        if is_invalid(&findings) {
+            let comparison = Comparison::new(self, history);
+            let [likely, other] = comparison.readings();
+            let all = &likely | &other;
+            let check_without = |groups| check(&without_outcomes(history, comparison.operations(groups)));
+            match (!all.is_empty()).then(|| check_without(&all)) {
+                Some(remaining) if is_invalid(&remaining) => findings = remaining,
+                Some(_) => {
+                    let is_likely = likely == all || !is_invalid(&check_without(&likely));
+                    let witnesses = findings.iter().flat_map(|finding| &finding.witnesses);
+                    let shown = witnesses
+                        .flat_map(|witness| &witness.operations)
+                        .map(|one| one.id)
+                        .collect();
+                    doubt = Some(comparison.describe(if is_likely { &likely } else { &other }, &shown));
+                }
+                None => {}
+            }
+        }
+        let mut checked = Checked::from(findings);
+        for finding in checked
+            .findings
+            .iter_mut()
+            .filter(|one| one.verdict == Verdict::Invalid)
+        {
+            self.quote(history, finding);
+            checked
+                .unusual_responses
+                .extend(doubt.is_some().then(|| finding.property.clone()));
+        }
+        checked
+            .gaps
+            .extend(doubt.map(|message| Gap::new(GapKind::UnreadableResponses, message)));
+        checked
+    }
+
+    /// The history in which all operations with unusual responses are indeterminate, if there are any.
+    pub fn without_unusual(&self, history: &History) -> Option<History> {
+        let comparison = Comparison::new(self, history);
+        let [likely, other] = comparison.readings();
+        let all = &likely | &other;
+        (!all.is_empty()).then(|| without_outcomes(history, comparison.operations(&all)))
+    }
+
+    fn quote(&self, history: &History, finding: &mut Finding) {
+        for witness in &mut finding.witnesses {
+            // A check may have built operations of its own.
+            let is_recorded = |one: &&Operation| {
+                history
+                    .operations
+                    .get(one.id)
+                    .is_some_and(|own| own.invoked == one.invoked)
+            };
+            let mut seen = BTreeSet::new();
+            let quotes = witness
+                .operations
+                .iter()
+                .filter(is_recorded)
+                .filter_map(|operation| {
+                    let form = &self.forms[self.index_of(operation)?].form;
+                    let is_new =
+                        (form.is_error || form.body != DATA) && seen.insert((&form.f, form.to_string()));
+                    is_new.then(|| {
+                        format!(
+                            "The response to the {} of process {} was: {form}",
+                            operation.f.name(),
+                            operation.process
+                        )
+                    })
+                });
+            witness.story.extend(quotes.take(MAX_QUOTES));
+        }
+    }
+}
+
+fn without_outcomes(history: &History, operations: impl Iterator<Item = usize>) -> History {
+    let mut history = history.clone();
+    let unused = history
+        .operations
+        .iter()
+        .map(|one| one.process + 1)
+        .max()
+        .unwrap_or(0);
+    for (process, id) in (unused..).zip(operations) {
+        let operation = &mut history.operations[id];
+        // It may take effect after its client's later operations.
+        operation.process = process;
+        let completion = &mut operation.completion;
+        (completion.outcome, completion.value) = (Outcome::Info, operation.argument.clone());
+        (completion.error, completion.version) = (Some("unusual response".into()), None);
+    }
+    history
+}

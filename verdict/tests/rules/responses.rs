@@ -1,0 +1,163 @@
+//! Violations that rest on the form of a response.
+
+use perjury_checker::{History, formats};
+use perjury_verdict::responses::{Form, Meaning, Responses, SeenForm};
+use perjury_verdict::{ExcuseKind, RunOutcome, Summary, decide};
+use serde_json::{Value, json};
+
+/// An operation's function, its value, and the body of its response.
+type Step = (&'static str, Value, Value);
+
+fn ack() -> Value {
+    json!({"fine": true})
+}
+
+fn found() -> Value {
+    json!({"fine": true, "value": "…"})
+}
+
+fn rejection() -> Value {
+    json!({"fine": false, "why": "later"})
+}
+
+/// Writes of the values from 1 to 30, each with this response, and each followed by a read.
+fn rounds(response: impl Fn(i64) -> Value) -> Vec<Step> {
+    let writes = (1..=30).flat_map(|value| {
+        [
+            ("write", json!(value), response(value)),
+            ("read", json!(value), found()),
+        ]
+    });
+    [("read", Value::Null, found())]
+        .into_iter()
+        .chain(writes)
+        .collect()
+}
+
+/// The same, followed by a write with this response that a read does not see.
+fn with_lost_write(response: Value) -> Vec<Step> {
+    [
+        rounds(|_| ack()),
+        vec![("write", json!(99), response), ("read", json!(30), found())],
+    ]
+    .concat()
+}
+
+fn verdict(steps: &[Step], is_declared: bool) -> Summary {
+    let lines = steps.iter().flat_map(|(f, value, _)| {
+        ["invoke", "ok"].map(|kind| {
+            format!(
+                "{}\n",
+                json!({"process": 0, "type": kind, "f": f, "key": "k", "value": value})
+            )
+        })
+    });
+    let history = formats::read(String::from_iter(lines).as_bytes(), None)
+        .unwrap()
+        .history;
+    let (mut responses, mut forms) = (Responses::default(), Vec::<SeenForm>::new());
+    for (id, (f, value, body)) in steps.iter().enumerate() {
+        let meaning = match *f {
+            "write" => Meaning::Done,
+            _ if value.is_null() => Meaning::Nothing,
+            _ => Meaning::Value,
+        };
+        let form = Form {
+            f: (*f).to_owned(),
+            status: 200.into(),
+            body: body.clone(),
+            meaning,
+            is_declared,
+            ..Form::default()
+        };
+        let index = forms
+            .iter()
+            .position(|seen| seen.form == form)
+            .unwrap_or(forms.len());
+        forms.extend((index == forms.len()).then(|| SeenForm {
+            form,
+            ..SeenForm::default()
+        }));
+        forms[index].count += 1;
+        responses.record(id, Some(index as u16));
+    }
+    responses.forms = forms;
+    let responses: Responses = serde_json::from_value(json!(responses)).unwrap();
+    let workload = perjury_workloads::build("register", &Default::default()).unwrap();
+    let check =
+        |history: &History| perjury_workloads::prefix::check(&*workload, history, &Default::default());
+    decide(&super::healthy(), responses.check(&history, &check))
+}
+
+fn assert_suggests(steps: &[Step], line: &str) {
+    let summary = verdict(steps, false);
+    assert_eq!(
+        (summary.outcome, summary.excused[0].excuse),
+        (RunOutcome::Unknown, ExcuseKind::UnusualResponses)
+    );
+    assert!(summary.excused[0].is_unresolved);
+    assert_eq!(summary.coverage.missing[0].lines().last(), Some(line));
+}
+
+#[test]
+fn a_violation_that_rests_on_an_unusual_form_is_unknown_unless_the_file_declares_it() {
+    assert_suggests(
+        &with_lost_write(rejection()),
+        r#"ok = "json.fine|default(true) == true""#,
+    );
+    assert_suggests(
+        &with_lost_write(json!({})),
+        r#"ok = "(operation != 'write' or json.fine is defined)""#,
+    );
+    assert_suggests(
+        &with_lost_write(json!({"fine": true, "it's": 3})),
+        r#"ok = "json[\"it's\"] is undefined""#,
+    );
+    assert_eq!(
+        verdict(&with_lost_write(rejection()), true).outcome,
+        RunOutcome::Invalid
+    );
+}
+
+#[test]
+fn the_usual_form_need_not_be_the_frequent_one() {
+    let mut steps = rounds(|_| ack());
+    for value in 100..200 {
+        steps.extend([
+            ("write", json!(value), rejection()),
+            ("read", Value::Null, rejection()),
+            ("read", json!(30), found()),
+        ]);
+    }
+    assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
+}
+
+#[test]
+fn a_violation_among_ordinary_responses_stays_invalid_and_quotes_them() {
+    let from = |node: i64| json!({"fine": true, "node": node});
+    let at_second_node = [
+        rounds(|value| from(value / 17 + 1)),
+        vec![("write", json!(99), from(2)), ("read", json!(30), found())],
+    ];
+    let after_rejection = [
+        with_lost_write(rejection()),
+        vec![("write", json!(98), ack()), ("read", json!(30), found())],
+    ];
+    // An absent key has its own form, but an empty value has that of any other value.
+    let mut emptied = [rounds(|_| ack()), vec![("read", Value::Null, found())]].concat();
+    emptied[0].2 = json!({"why": "absent"});
+    for steps in [
+        with_lost_write(ack()),
+        at_second_node.concat(),
+        after_rejection.concat(),
+        emptied,
+    ] {
+        let summary = verdict(&steps, false);
+        assert_eq!(summary.outcome, RunOutcome::Invalid);
+        let story = summary.findings[0].witnesses[0].story.join("\n");
+        assert!(
+            story.contains(r#"was: 200 {"fine":true"#) && !story.contains("later"),
+            "{story}"
+        );
+    }
+}
