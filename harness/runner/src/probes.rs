@@ -1,11 +1,13 @@
 //! Probes each node for availability, before the test and after all faults are healed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use perjury_checker::{Function, Key, Value};
 use perjury_nemesis::Node;
 use perjury_verdict::RecoveryEvidence;
+use perjury_verdict::requests::Stage;
 use perjury_workloads::Call;
 
 use crate::step::Answer;
@@ -23,6 +25,15 @@ struct Probe {
     failures: u32,
 }
 
+/// A probe that awaits its response.
+#[derive(Clone, Debug)]
+pub(crate) struct OpenProbe {
+    pub attempt: u64,
+    pub stage: Stage,
+    /// When it was sent, and when it times out.
+    pub window_ns: Range<u64>,
+}
+
 /// One round of probing, until every node serves.
 #[derive(Clone, Debug)]
 pub(crate) struct Probes {
@@ -31,6 +42,12 @@ pub(crate) struct Probes {
     first_served_ns: Option<u64>,
     /// The error of a probe that the environment never reported on.
     silence: &'static str,
+    /// The probes of an external system that are in flight.
+    pub(crate) open: BTreeMap<Node, OpenProbe>,
+    /// How often the probes at the start were repeated.
+    pub(crate) reprobes: u32,
+    /// When all nodes may next be probed for comparison.
+    pub(crate) next_round_ns: u64,
 }
 
 impl Probes {
@@ -44,6 +61,9 @@ impl Probes {
             },
             first_served_ns: None,
             silence,
+            open: BTreeMap::new(),
+            reprobes: 0,
+            next_round_ns: 0,
         }
     }
 

@@ -117,7 +117,7 @@ impl Runner {
             !has_roles || all.any(|one| one.node == *node && one.has_response() && one.responder.is_none())
         };
         let mut nodes = self.live_nodes();
-        nodes.retain(|node| !self.damaged.contains(node) && has_clients(node));
+        nodes.retain(|node| !self.seen.damaged.contains(node) && has_clients(node));
         nodes
     }
 
@@ -320,7 +320,7 @@ impl Runner {
                     .failing_writes
                     .extend(error.map(|error| (series.node, error)));
             } else if series.is_worse() {
-                self.failures.push(Failure::Degraded {
+                self.seen.failures.push(Failure::Degraded {
                     node: (series.target == Target::Node).then_some(series.node),
                     f: series.f.clone(),
                     served: series.served,

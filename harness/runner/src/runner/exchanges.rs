@@ -11,6 +11,7 @@ use perjury_workloads::Call;
 
 use crate::clients::{OpenOperation, Purpose};
 use crate::options::MS;
+use crate::probes::OpenProbe;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, Phase, Receipt};
 
@@ -51,15 +52,6 @@ fn found_nothing(f: &str, result: &Value) -> bool {
         }),
         _ => false,
     }
-}
-
-/// A probe that awaits its response.
-#[derive(Debug)]
-pub(crate) struct OpenProbe {
-    pub attempt: u64,
-    pub stage: Stage,
-    /// When it was sent, and when it times out.
-    pub window_ns: Range<u64>,
 }
 
 impl Runner {
@@ -169,10 +161,11 @@ impl Runner {
     /// Records the response to a probe that is not in the history.
     pub(crate) fn record_probe(&mut self, node: Node, attempt: u64, answer: &Answer, receipt: Receipt) {
         if self
-            .open_probes
+            .probes
+            .open
             .get(&node)
             .is_some_and(|probe| probe.attempt == attempt)
-            && let Some(OpenProbe { stage, window_ns, .. }) = self.open_probes.remove(&node)
+            && let Some(OpenProbe { stage, window_ns, .. }) = self.probes.open.remove(&node)
         {
             let stage = if stage == Stage::Main {
                 self.main_stage()
@@ -205,7 +198,7 @@ impl Runner {
             self.seen.requests.note_early(&exchange);
             // The remaining rounds should precede the first fault.
             if exchange.f.is_none() && self.baseline.has_ended_round(&exchange) {
-                self.next_round_ns = self.now_ns;
+                self.probes.next_round_ns = self.now_ns;
             }
         }
         self.seen.requests.record(exchange);
@@ -234,7 +227,7 @@ impl Runner {
             return waiting.is_empty();
         };
         if waiting.is_empty() {
-            if self.probes.has_failures() && self.reprobes == MAX_REPROBES {
+            if self.probes.has_failures() && self.probes.reprobes == MAX_REPROBES {
                 // The nodes have only served in turn, so the leader may still be moving.
                 self.accept_rejections(|probe| {
                     probe.is_likely_rejection() && probe.last_at + FOLLOWER_GRACE_NS >= since_ns
@@ -243,7 +236,7 @@ impl Runner {
             } else if !self.probes.has_failures() || self.is_due() {
                 return true;
             }
-            self.reprobes += 1;
+            self.probes.reprobes += 1;
             self.probes.reset();
             self.probe_all(out);
             return false;
@@ -283,12 +276,12 @@ impl Runner {
             _ => return,
         };
         // The probe of a queue could take a message.
-        if self.probes_with_writes() || self.now_ns < self.next_round_ns {
+        if self.probes_with_writes() || self.now_ns < self.probes.next_round_ns {
             return;
         }
-        self.next_round_ns = self.now_ns + ROUND_INTERVAL_NS;
+        self.probes.next_round_ns = self.now_ns + ROUND_INTERVAL_NS;
         for node in self.live_nodes() {
-            if !self.open_probes.contains_key(&node) {
+            if !self.probes.open.contains_key(&node) {
                 self.send_read_probe(node, stage, out);
             }
         }
@@ -313,6 +306,7 @@ impl Runner {
             return false;
         };
         let has_recovered = self
+            .seen
             .recovery
             .iter()
             .any(|one| one.node == node && one.after.is_some());

@@ -14,9 +14,9 @@ impl Runner {
 
     /// Called when a test ends in any phase, before open operations are given up.
     pub(crate) fn end_final_reads(&mut self, out: &mut Vec<Action>) {
-        let is_stopped = self.interrupted || !self.harness_errors.is_empty();
+        let is_stopped = self.seen.interrupted || !self.seen.harness_errors.is_empty();
         // Reads that keep failing until the deadline do not devalue those of the other nodes.
-        if self.has_final_reads || self.phase == Phase::Final && !is_stopped {
+        if self.seen.has_final_reads || self.phase == Phase::Final && !is_stopped {
             self.record_mark(Mark::End, out);
         } else if self.recorder.operations() > 0 {
             self.record_mark(Mark::CutShort, out);

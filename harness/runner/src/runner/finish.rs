@@ -42,16 +42,9 @@ impl Runner {
                     && external.failover == Failover::Never,
                 ..TestFacts::default()
             },
-            phases: self.phases,
-            interrupted: self.interrupted,
             operations: history.operations.len() as u64,
             coverage,
-            failures: self.failures,
-            harness_errors: self.harness_errors,
-            recovery: self.recovery,
-            has_final_reads: self.has_final_reads,
             availability,
-            damaged: self.damaged,
             ..self.seen
         };
         let faults = self.faults.into_records();
@@ -127,7 +120,7 @@ impl Runner {
         );
         coverage.add_gaps(self.gaps.clone());
         coverage.add_gaps(match &self.restart {
-            Some(restart) if restart.is_complete() || !self.failures.is_empty() => None,
+            Some(restart) if restart.is_complete() || !self.seen.failures.is_empty() => None,
             Some(_) => Some(Gap::new(
                 GapKind::IncompleteRestart,
                 "the run ended before the recovered cluster was written to and restarted",

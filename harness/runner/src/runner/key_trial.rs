@@ -30,7 +30,7 @@ impl Runner {
             .key_trial
             .take()
             .unwrap_or_else(|| Trial::new(self.options.nodes, self.options.start_limit_ms));
-        if let Some(error) = self.harness_errors.first() {
+        if let Some(error) = self.seen.harness_errors.first() {
             match error.kind {
                 // The trial's reads prove nothing then.
                 HarnessErrorKind::OldData => trial.operations.clear(),
@@ -97,7 +97,7 @@ impl Runner {
 
     fn end_trial(&mut self, mut trial: Trial, out: &mut Vec<Action>) {
         let external = self.options.external.clone().unwrap_or_default();
-        let may_fall_back = !external.requires_fresh_keys && !self.interrupted;
+        let may_fall_back = !external.requires_fresh_keys && !self.seen.interrupted;
         let mut is_over = self.stopping
             || !trial.crashes.is_empty() && !external.restarts_crashed
             || !self.faults.dead_nodes().is_empty();

@@ -13,12 +13,12 @@ mod restart;
 mod resume;
 mod script;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
 use perjury_nemesis::{Node, Plan};
 use perjury_verdict::requests::Contact;
-use perjury_verdict::{Failure, HarnessError, HarnessErrorKind, Observations, Recovery};
+use perjury_verdict::{Failure, HarnessError, HarnessErrorKind, Observations};
 use perjury_workloads::{Gap, GapKind, Workload};
 
 use crate::baseline::Baseline;
@@ -30,6 +30,7 @@ use crate::faults::{FaultContext, FaultSchedule, HealResult};
 use crate::final_reads::FinalReads;
 use crate::fresh_keys::FreshKeys;
 use crate::fresh_keys::trial::Trial;
+use crate::leadership::Leadership;
 use crate::options::{MS, Options, OptionsError};
 use crate::probes::Probes;
 use crate::rate_limiter::RateLimiter;
@@ -37,7 +38,6 @@ use crate::record::HistoryRecorder;
 use crate::step::{Action, Answer, ClusterView, DRIVER_TIMEOUT, Input, Notice, Phase, Receipt};
 use crate::timers::{Timer, Timers};
 use comparison::Comparison;
-use exchanges::OpenProbe;
 use pacing::Pacing;
 use recovery::WriteCheck;
 use restart::Restart;
@@ -64,18 +64,12 @@ pub struct Runner {
     pub(crate) now_ns: u64,
     pub(crate) phase: Phase,
     pub(crate) started: bool,
-    pub(crate) phases: Vec<(Phase, u64)>,
     /// When the current phase began, or the current step of a resumed run.
     began_ns: u64,
     /// Whether the main phase ends before its time.
     pub(crate) stopping: bool,
-    pub(crate) interrupted: bool,
-    pub(crate) harness_errors: Vec<HarnessError>,
-    pub(crate) failures: Vec<Failure>,
     /// How many of them are crashes after which the node was restarted.
     restarts: usize,
-    /// The nodes of an external system that may be unavailable for the rest of the run.
-    pub(crate) damaged: BTreeSet<Node>,
     /// Coverage gaps that cannot be derived from the counts.
     pub(crate) gaps: Vec<Gap>,
     pub(crate) clients: Vec<Client>,
@@ -83,23 +77,15 @@ pub struct Runner {
     /// The remaining operations of the script, if there is one.
     pub(crate) scripted: Option<VecDeque<ScriptedOperation>>,
     pub(crate) probes: Probes,
-    pub(crate) recovery: Vec<Recovery>,
     /// The nodes of an external system that are not ready, each with the reason.
     pub(crate) unready: BTreeMap<Node, String>,
     pub(crate) is_start_held: bool,
-    /// The observations that have no field of their own.
+    /// What the run has observed so far.
     pub(crate) seen: Observations,
     pub(crate) baseline: Baseline,
-    /// The probes of an external system that are in flight.
-    pub(crate) open_probes: BTreeMap<Node, OpenProbe>,
-    /// How often the probes at the start were repeated.
-    pub(crate) reprobes: u32,
-    /// When all nodes may next be probed for comparison.
-    pub(crate) next_round_ns: u64,
     /// The time in this phase for which the control node did not run.
     pub(crate) stalled_ns: u64,
     pub(crate) is_heal_incomplete: bool,
-    pub(crate) has_final_reads: bool,
     pub(crate) write_check: Option<WriteCheck>,
     comparison: Option<Comparison>,
     pub(crate) faults: FaultSchedule,
@@ -120,8 +106,7 @@ pub struct Runner {
     /// Only for a resumed run.
     restart: Option<Restart>,
     next_attempt: u64,
-    view: ClusterView,
-    leader: Option<(Node, u64)>,
+    leadership: Leadership,
     wake_ns: Option<u64>,
 }
 
@@ -158,30 +143,20 @@ impl Runner {
             now_ns: 0,
             phase: Phase::Start,
             started: false,
-            phases: Vec::new(),
             began_ns: 0,
             stopping: false,
-            interrupted: false,
-            harness_errors: Vec::new(),
-            failures: Vec::new(),
             restarts: 0,
-            damaged: BTreeSet::new(),
             gaps: Vec::new(),
             clients: (0..options.concurrency).map(client).collect(),
             idle: (0..options.concurrency).collect(),
             scripted: None,
             probes: Probes::new(options.nodes, options.silence()),
-            recovery: Vec::new(),
             unready: BTreeMap::new(),
             is_start_held: false,
             seen: Observations::default(),
             baseline: Baseline::default(),
-            open_probes: BTreeMap::new(),
-            reprobes: 0,
-            next_round_ns: 0,
             stalled_ns: 0,
             is_heal_incomplete: false,
-            has_final_reads: false,
             write_check: None,
             comparison: None,
             pacing: Pacing::new(external, &plan),
@@ -203,8 +178,7 @@ impl Runner {
             }),
             restart: None,
             next_attempt: 0,
-            view: ClusterView::default(),
-            leader: None,
+            leadership: Leadership::default(),
             wake_ns: None,
             options,
         })
@@ -267,17 +241,13 @@ impl Runner {
             Input::HoldStart(holds) => self.is_start_held = holds,
             Input::Woke => self.wake_ns = None,
             Input::View(view) => {
-                if self.phase == Phase::Main
-                    && view
-                        .leader
-                        .is_some_and(|(_, term)| self.leader.is_some_and(|(_, known)| term > known))
-                {
+                if self.phase == Phase::Main && self.leadership.is_failover(&view) {
                     self.pace.on_failover(self.now_ns);
                 }
                 self.update_view(view, out);
             }
             Input::Unready(nodes) => {
-                let is_ready = nodes.keys().all(|node| self.damaged.contains(node));
+                let is_ready = nodes.keys().all(|node| self.seen.damaged.contains(node));
                 self.watch.iter_mut().for_each(|watch| watch.ready = is_ready);
                 self.unready = nodes;
             }
@@ -322,7 +292,7 @@ impl Runner {
             Input::Gap(gap) => self.gaps.push(gap),
             Input::HarnessError(error) => self.report_harness_error(error, out),
             Input::Interrupt => {
-                self.interrupted = true;
+                self.seen.interrupted = true;
                 self.stopping = true;
             }
         }
@@ -333,7 +303,7 @@ impl Runner {
     }
 
     pub(crate) fn excuse(&mut self, node: Node) {
-        self.damaged.insert(node);
+        self.seen.damaged.insert(node);
         self.watch.iter_mut().for_each(|watch| watch.excuse(node));
     }
 
@@ -361,7 +331,7 @@ impl Runner {
     }
 
     fn update_view(&mut self, view: ClusterView, out: &mut Vec<Action>) {
-        if view == self.view {
+        if !self.leadership.update(&view, &mut self.faults) {
             return;
         }
         self.counter.on_view(&view, self.phase == Phase::Main);
@@ -372,29 +342,10 @@ impl Runner {
                 self.phase == Phase::Main,
             );
         }
-        match view.leader {
-            Some((node, term)) if self.leader.is_none_or(|(_, known)| term >= known) => {
-                self.leader = Some((node, term));
-                self.faults
-                    .see_leader(Some(node).filter(|node| view.up.is_empty() || view.up.contains(node)));
-            }
-            Some(_) => {}
-            None => self.faults.see_leader(None),
-        }
         out.push(Action::Notice(Notice::View {
             at: self.now_ns,
-            view: view.clone(),
+            view,
         }));
-        self.view = view;
-    }
-
-    /// Records that a node accepted a write in `term`: it is the leader unless a higher term is known. Leaderless
-    /// systems report term 0.
-    fn note_leader(&mut self, node: Node, term: u64) {
-        if term > 0 && self.leader.is_none_or(|(_, known)| term > known) {
-            self.leader = Some((node, term));
-            self.faults.see_leader(Some(node));
-        }
     }
 
     fn on_died(&mut self, node: Node, reason: String, out: &mut Vec<Action>) {
@@ -412,7 +363,8 @@ impl Runner {
             trial.on_crash(self.now_ns, node, reason, is_restarted);
         } else if self.phase == Phase::Start {
             let message = format!("the cluster could not be set up: {node} died: {reason}");
-            self.harness_errors
+            self.seen
+                .harness_errors
                 .push(HarnessError::new(HarnessErrorKind::StartFailed, message));
             let at = self.now_ns;
             out.push(Action::Notice(Notice::NodeDied { at, node, reason }));
@@ -427,12 +379,12 @@ impl Runner {
             node,
             reason: reason.clone(),
         }));
-        self.failures.push(Failure::NodeDied { node, at, reason });
+        self.seen.failures.push(Failure::NodeDied { node, at, reason });
     }
 
     /// Whether the system has failed, other than by crashes after which the test went on.
     pub(crate) fn has_lasting_failure(&self) -> bool {
-        self.failures.len() > self.restarts
+        self.seen.failures.len() > self.restarts
     }
 
     pub(crate) fn report_harness_error(&mut self, error: HarnessError, out: &mut Vec<Action>) {
@@ -440,7 +392,7 @@ impl Runner {
             at: self.now_ns,
             problem: error.message.clone(),
         }));
-        self.harness_errors.push(error);
+        self.seen.harness_errors.push(error);
         self.stopping = true;
     }
 
@@ -481,8 +433,7 @@ impl Runner {
         if let Answer::Ok { term, .. } = &answer
             && crate::clients::changes_state(&open.call.f)
         {
-            let (node, term) = (open.node, *term);
-            self.note_leader(node, term);
+            self.leadership.on_write(open.node, *term, &mut self.faults);
         }
         self.record_attempt(slot, asked, &answer, receipt);
         if is_probe {

@@ -7,10 +7,10 @@ use perjury_nemesis::Node;
 use perjury_verdict::requests::Stage;
 use perjury_workloads::Call;
 
-use super::exchanges::OpenProbe;
 use crate::clients::{NextAction, Purpose};
 use crate::final_reads::{LAG_PAUSE_NS, RETRY_PAUSE_NS};
 use crate::options::{MS, RETRIED_TIMEOUTS};
+use crate::probes::OpenProbe;
 use crate::record::OperationResult;
 use crate::runner::Runner;
 use crate::step::{Action, Answer, Attempt, Phase};
@@ -189,7 +189,7 @@ impl Runner {
             self.end_final_read(&open, true);
         } else if is_final {
             // The leader may have changed.
-            let moves = self.end_final_read(&open, false) || self.damaged.contains(&open.node);
+            let moves = self.end_final_read(&open, false) || self.seen.damaged.contains(&open.node);
             let node = if moves {
                 Node(open.node.0 % self.options.nodes + 1)
             } else {
@@ -252,7 +252,7 @@ impl Runner {
         {
             return;
         }
-        if self.open_probes.contains_key(&node) {
+        if self.probes.open.contains_key(&node) {
             // A connection has one request in flight.
             return self.timers.set(
                 self.now_ns + self.backoff_ns(PAUSE_POLL_NS),
@@ -282,7 +282,7 @@ impl Runner {
         let id = self.next_attempt_id(client);
         if self.watch.is_some() {
             let window_ns = self.now_ns..self.now_ns + timeout_ms * MS;
-            self.open_probes.insert(
+            self.probes.open.insert(
                 node,
                 OpenProbe {
                     attempt: id,

@@ -50,7 +50,7 @@ impl Runner {
 
     pub(crate) fn enter_phase(&mut self, phase: Phase, out: &mut Vec<Action>) {
         self.set_phase(phase);
-        self.phases.push((phase, self.now_ns));
+        self.seen.phases.push((phase, self.now_ns));
         out.push(Action::Notice(Notice::Phase {
             phase,
             at: self.now_ns,
@@ -153,7 +153,7 @@ impl Runner {
             match before {
                 Phase::Done => {}
                 // A search runs many restarts, and one failure decides each.
-                _ if self.restart.is_some() && !self.failures.is_empty() => self.finish_test(out),
+                _ if self.restart.is_some() && !self.seen.failures.is_empty() => self.finish_test(out),
                 Phase::Start => self.start(out),
                 Phase::Main if self.restart.is_some() => self.take_steps(out),
                 Phase::Main => self.main(out),
@@ -189,7 +189,7 @@ impl Runner {
             // A node that does not respond may not have started; one that reports "no leader" has.
             let is_own_error = |(_, error): &(Node, String)| OWN_WORDS.contains(&&**error);
             if self.options.external.is_none() && !waiting.is_empty() && waiting.iter().all(is_own_error) {
-                self.failures.push(Failure::NeverServed {
+                self.seen.failures.push(Failure::NeverServed {
                     nodes: waiting,
                     limit_ms,
                 });
@@ -249,7 +249,7 @@ impl Runner {
                     self.add_gap(GapKind::RecoveryNotShown, message);
                 }
             } else if !outside.is_empty() {
-                self.failures.push(Failure::DidNotRejoin {
+                self.seen.failures.push(Failure::DidNotRejoin {
                     nodes: outside,
                     limit_ms,
                 });
@@ -265,7 +265,11 @@ impl Runner {
             let message = "faults left no majority of the nodes for the final reads";
             self.add_gap(GapKind::RecoveryNotShown, message);
         }
-        if self.interrupted || !self.harness_errors.is_empty() || !majority_left || self.is_heal_incomplete {
+        if self.seen.interrupted
+            || !self.seen.harness_errors.is_empty()
+            || !majority_left
+            || self.is_heal_incomplete
+        {
             self.finish_test(out);
             return;
         }
@@ -275,7 +279,7 @@ impl Runner {
     }
 
     fn read_finally(&mut self, out: &mut Vec<Action>) {
-        if self.interrupted || !self.harness_errors.is_empty() {
+        if self.seen.interrupted || !self.seen.harness_errors.is_empty() {
             self.finish_test(out);
             return;
         }
@@ -287,7 +291,7 @@ impl Runner {
             if self.continue_after_reads(out) {
                 return;
             }
-            self.has_final_reads = true;
+            self.seen.has_final_reads = true;
             if !self.options.checks_writes || self.has_lasting_failure() {
                 return self.finish_test(out);
             }
@@ -304,7 +308,7 @@ impl Runner {
                 self.options.recovery_limit_ms,
                 &(error + &self.name_failing_request(Stage::FinalRead)),
             );
-            self.failures.push(failure);
+            self.seen.failures.push(failure);
             self.finish_test(out);
         } else {
             for _ in 0..self.idle.len() {

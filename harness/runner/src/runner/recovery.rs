@@ -88,7 +88,7 @@ impl Runner {
 
     /// Whether a node has damaged data, and its grace period for recovery is over.
     fn is_given_up(&self, node: Node) -> bool {
-        self.damaged.contains(&node)
+        self.seen.damaged.contains(&node)
             && self.now_ns
                 >= self.phase_began_ns() + DAMAGED_GRACE_MS.min(self.options.recovery_limit_ms) * MS
             && self.evidence_of(node).is_none()
@@ -107,10 +107,10 @@ impl Runner {
     pub(crate) fn recover(&mut self, out: &mut Vec<Action>) {
         for node in (1..=self.options.nodes).map(Node) {
             if let Some(evidence) = self.evidence_of(node)
-                && self.recovery.iter().all(|known| known.node != node)
+                && self.seen.recovery.iter().all(|known| known.node != node)
             {
                 let after = (self.now_ns - self.phase_began_ns()).saturating_sub(self.stalled_ns);
-                self.recovery.push(Recovery {
+                self.seen.recovery.push(Recovery {
                     node,
                     after: Some(after),
                     evidence: Some(evidence),
@@ -118,7 +118,7 @@ impl Runner {
                 out.push(Action::Notice(Notice::Recovered { node, after }));
             }
         }
-        if self.interrupted || !self.harness_errors.is_empty() {
+        if self.seen.interrupted || !self.seen.harness_errors.is_empty() {
             return self.finish_test(out);
         }
         let recovered = self.has_recovered();
@@ -181,6 +181,7 @@ impl Runner {
     fn note_doubtful_followers(&mut self) {
         let requests = &self.seen.requests;
         let followers = self
+            .seen
             .recovery
             .iter()
             .filter(|one| one.evidence == Some(RecoveryEvidence::Rejected));
@@ -196,7 +197,9 @@ impl Runner {
 
     fn did_not_recover(&mut self) {
         let unrecovered: Vec<Node> = self.unrecovered().collect();
-        self.recovery.retain(|known| !unrecovered.contains(&known.node));
+        self.seen
+            .recovery
+            .retain(|known| !unrecovered.contains(&known.node));
         self.seen.unready = self.unready.keys().copied().collect();
         let mut nodes = Vec::new();
         for node in unrecovered {
@@ -205,14 +208,16 @@ impl Runner {
                 .get(&node)
                 .map_or(self.probes.last_error(node), String::as_str);
             nodes.push((node, why.to_owned()));
-            self.recovery.push(Recovery {
+            self.seen.recovery.push(Recovery {
                 node,
                 after: None,
                 evidence: None,
             });
         }
         let limit_ms = self.options.recovery_limit_ms;
-        self.failures.push(Failure::DidNotRecover { nodes, limit_ms });
+        self.seen
+            .failures
+            .push(Failure::DidNotRecover { nodes, limit_ms });
     }
 
     /// Which of an operation's equivalent requests failed last, as the end of an error; empty if there is no choice.
@@ -362,7 +367,7 @@ impl Runner {
             .failures
             .values()
             .max_by_key(|(outcome, _)| *outcome == Outcome::Fail);
-        self.failures.push(Failure::NoWriteAccepted {
+        self.seen.failures.push(Failure::NoWriteAccepted {
             limit_ms: self.options.recovery_limit_ms,
             error: result
                 .map_or(self.options.silence(), |(_, error)| error)

@@ -110,7 +110,7 @@ impl Runner {
     /// The next step, as long as the main phase has yet to begin.
     fn step_before_main(&self) -> Option<&Step> {
         let step = self.restart.as_ref()?.steps.front();
-        step.filter(|_| self.phases.iter().all(|(phase, _)| *phase != Phase::Main))
+        step.filter(|_| self.seen.phases.iter().all(|(phase, _)| *phase != Phase::Main))
     }
 
     /// Enters the phase that follows a recovery, and returns whether it reads everything.

@@ -115,7 +115,7 @@ impl Runner {
 
     /// Drops the evidence of an earlier recovery, which says nothing about the next.
     pub(crate) fn forget_recovery(&mut self) {
-        self.recovery.clear();
+        self.seen.recovery.clear();
         let requests = &mut self.seen.requests;
         requests.failing_reads.clear();
         requests
@@ -124,7 +124,7 @@ impl Runner {
     }
 
     pub(crate) fn take_checkpoint_source(&mut self) -> CheckpointSource {
-        let main = self.phases.iter().find(|(phase, _)| *phase == Phase::Main);
+        let main = self.seen.phases.iter().find(|(phase, _)| *phase == Phase::Main);
         // Writes before the main phase and after the final reads are not in the history, and final reads may consume data.
         let start_ns = self.restart.as_ref().map(|restart| restart.start_ns);
         let (Some(calls), Some(start_ns)) = (self.call_log.take(), start_ns.or(main.map(|(_, at)| *at)))
@@ -138,7 +138,7 @@ impl Runner {
             .iter()
             .filter(|one| one.time >= start_ns);
         // A resumed run would not know which failures these faults excuse.
-        let end = match self.damaged.is_empty() && self.seen.unconfirmed_heals.is_empty() {
+        let end = match self.seen.damaged.is_empty() && self.seen.unconfirmed_heals.is_empty() {
             true => events.rfind(|event| Mark::of(event) == Some(Mark::Begin)),
             false => events.next(),
         };
