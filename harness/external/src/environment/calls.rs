@@ -1,11 +1,14 @@
 //! Turns a workload's calls into requests to a driver, and its responses into the runner's `Answer`s.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
 use std::time::Instant;
 
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Value};
-use perjury_engine::event_loop::Inbox;
+use perjury_clients::protocol::secrets::Secrets;
+use perjury_nemesis::Node;
 use perjury_runner::{Answer, FinishedTest, Input, PROBE_KEY, Receipt};
 use perjury_verdict::UnreadableResponses;
 use perjury_verdict::requests::Contact;
@@ -13,14 +16,16 @@ use perjury_workloads::Call;
 use perjury_workloads::kafka::{COMPACTED, LOG_TXN, WATCH, WATCH_MS};
 use serde_json::Value as Json;
 
-use super::ExternalCluster;
+use super::responses::HeldResponses;
+use super::sessions::Sessions;
 use super::stray_values::StrayValues;
+use crate::load::{Deliveries, Resends};
 use crate::unreadable::Unreadable;
 use perjury_clients::meaning::{Offsets, Outcome, history_result, is_false, without_objects};
 use perjury_clients::message::{PRECONDITION, Request, Response, is_unsent};
 use perjury_clients::protocol::abbreviate;
 use perjury_system_file::padding;
-use perjury_system_file::{key_of, required_keys};
+use perjury_system_file::{SystemFile, key_of, required_keys};
 
 const MAX_PLACEHOLDER_CHARS: usize = 60;
 
@@ -115,7 +120,46 @@ fn to_json(value: &Value) -> Json {
     serde_json::to_value(value).unwrap_or_default()
 }
 
-impl ExternalCluster {
+/// The clients' operations, from their calls to their answers.
+pub(super) struct Calls {
+    system_file: Arc<SystemFile>,
+    secrets: Arc<Secrets>,
+    pub workload: String,
+    /// Whether a probe can be a `read`.
+    offers_read: bool,
+    deliveries: Deliveries,
+    pub resends: Resends,
+    pub sessions: Sessions,
+    /// The node of each pending attempt. With roles, it may be another than the runner chose.
+    recipients: HashMap<u64, Node>,
+    pub held: HeldResponses,
+    pub responses: ResponseState,
+}
+
+impl Calls {
+    /// `operations` are those that the driver supports.
+    pub fn new(
+        system_file: &Arc<SystemFile>,
+        secrets: &Arc<Secrets>,
+        workload: String,
+        deliveries: Deliveries,
+        resends: Resends,
+        operations: &[String],
+    ) -> Self {
+        Calls {
+            system_file: Arc::clone(system_file),
+            secrets: Arc::clone(secrets),
+            workload,
+            offers_read: !system_file.clients.embedded && operations.iter().any(|f| f == "read"),
+            deliveries,
+            resends,
+            sessions: Sessions::default(),
+            recipients: HashMap::new(),
+            held: HeldResponses::default(),
+            responses: ResponseState::default(),
+        }
+    }
+
     fn messaging_probe(&self) -> Option<&'static str> {
         Some(perjury_workloads::find(&self.workload)?.messaging?.probe)
     }
@@ -123,8 +167,7 @@ impl ExternalCluster {
     /// The runner's probes are reads. A system without those gets one of the workload's operations, on the probes' key.
     /// Returns `None` if no operation is known to be harmless.
     pub(super) fn adapt_probe(&self, call: Call, attempt: u64) -> Option<Call> {
-        let offers_read = self.embedded.is_none() && self.operations().iter().any(|f| f == "read");
-        if call.f != Function::Read || &*call.key != PROBE_KEY || offers_read {
+        if call.f != Function::Read || &*call.key != PROBE_KEY || self.offers_read {
             return Some(call);
         }
         let (f, value) = match (
@@ -150,11 +193,10 @@ impl ExternalCluster {
         Some(Call { f, value, ..call })
     }
 
-    /// Completes the request for a call. `addressed` has its id, client and node.
-    pub(super) fn request_for(&mut self, call: &Call, timeout_ms: u64, addressed: Request) -> Request {
-        let has_driver = self.clients.is_some() || self.embedded.is_some();
+    /// Completes the request for a call. `addressed` has its id, client, node, leader, timeout and values from `setup`.
+    pub(super) fn request_for(&mut self, call: &Call, addressed: Request, is_ending: bool) -> Request {
+        let has_driver = self.system_file.clients.has_driver();
         let mut request = Request {
-            leader: self.known_leader().map(|leader| leader.to_string()),
             f: if has_driver {
                 call.f.name()
             } else {
@@ -162,10 +204,8 @@ impl ExternalCluster {
             }
             .to_owned(),
             key: call.key.to_string(),
-            timeout_ms,
-            setup: self.layout.from_setup.clone(),
             // An attempt that follows a rejected one has less time.
-            listen_ms: (call.f.name() == WATCH).then(|| WATCH_MS.min(timeout_ms * 2 / 3)),
+            listen_ms: (call.f.name() == WATCH).then(|| WATCH_MS.min(addressed.timeout_ms * 2 / 3)),
             ..addressed
         };
         match (&call.f, &call.value) {
@@ -177,11 +217,9 @@ impl ExternalCluster {
         }
         self.responses.strays.on_request(&request);
         request.request_id = self.new_request_id(&request.f);
-        request.connection = self.deliveries.connection(&request, self.procedures.is_ending);
+        request.connection = self.deliveries.connection(&request, is_ending);
         if !has_driver {
-            request.delivery = self
-                .deliveries
-                .choose(&self.system_file, &request, self.procedures.is_ending);
+            request.delivery = self.deliveries.choose(&self.system_file, &request, is_ending);
             self.sessions.number(&self.system_file, &mut request);
         }
         if let Some(size) = self.deliveries.driver_value_size(&self.system_file) {
@@ -192,53 +230,65 @@ impl ExternalCluster {
         request
     }
 
-    /// Passes the response to a client's attempt on to the runner.
-    pub(super) fn on_response(&mut self, response: Response, inbox: &mut Inbox) {
-        let Some(response) = self.resends.on_response(response, Instant::now()) else {
-            return;
-        };
+    /// A random UUID, if the operation is idempotent. It is not seeded, because a restart on an image must not repeat one.
+    pub fn new_request_id(&self, operation: &str) -> Option<String> {
+        self.system_file.clients.is_idempotent(operation).then(|| {
+            let bytes = std::array::from_fn(|at| RandomState::new().hash_one(at) as u8);
+            uuid::Builder::from_random_bytes(bytes).into_uuid().to_string()
+        })
+    }
+
+    /// The node that an attempt was sent to.
+    pub fn recipient(&self, attempt: u64) -> Option<Node> {
+        self.recipients.get(&attempt).copied()
+    }
+
+    /// Returns the first attempt of an operation, as it is to be sent.
+    pub fn begin(&mut self, request: Request, recipient: Node) -> Request {
+        self.recipients.insert(request.id, recipient);
+        self.resends.begin(request, Instant::now())
+    }
+
+    /// The runner's input for the response to a call, and the node that handled it.
+    pub fn finish(&mut self, call: Option<&Call>, response: Response) -> Option<(Input, Option<Node>)> {
         let attempt = response.id;
         let recipient = self.recipients.remove(&attempt);
-        let call = inbox.take_pending(attempt);
         let variant = self
             .deliveries
             .variants
             .finish(attempt, response.ok && call.is_some());
-        if let Some(call) = call {
-            let responder = response.node.as_deref().and_then(|node| node.parse().ok());
-            if let Some(node) = responder.or(recipient).filter(|_| response.ok) {
-                self.resend_after_restart(node);
-            }
-            if let Some(node) = recipient {
-                self.check_login(node, &response);
-            }
-            self.sessions.on_response(&response);
-            if &*call.key == PROBE_KEY {
-                self.forms.count_probe(&response);
-            }
-            let form = response.details.as_ref().and_then(|details| details.form);
-            let contact = match response.responded {
-                Some(true) if response.temporary => Contact::Busy,
-                Some(true) => Contact::Responded,
-                Some(false) => Contact::NoResponse,
-                None => Contact::NotStated,
-            };
-            let answer = self.conclude(&call, response);
-            let receipt = Receipt {
-                responder: responder.or(recipient),
-                contact,
-                is_unreadable: answer.is_err(),
-                variant,
-                form,
-            };
-            let answer = answer.unwrap_or_else(|unreadable| self.count_unreadable(&call, unreadable));
-            let answer = self.secrets.mask_answer(&call, answer);
-            inbox.push(Input::Reported {
+        let call = call?;
+        self.sessions.on_response(&response);
+        let responder = response
+            .node
+            .as_deref()
+            .and_then(|node| node.parse().ok())
+            .or(recipient);
+        let form = response.details.as_ref().and_then(|details| details.form);
+        let contact = match response.responded {
+            Some(true) if response.temporary => Contact::Busy,
+            Some(true) => Contact::Responded,
+            Some(false) => Contact::NoResponse,
+            None => Contact::NotStated,
+        };
+        let answer = self.conclude(call, response);
+        let receipt = Receipt {
+            responder,
+            contact,
+            is_unreadable: answer.is_err(),
+            variant,
+            form,
+        };
+        let answer = answer.unwrap_or_else(|unreadable| self.count_unreadable(call, unreadable));
+        let answer = self.secrets.mask_answer(call, answer);
+        Some((
+            Input::Reported {
                 attempt,
                 answer,
                 receipt,
-            });
-        }
+            },
+            responder,
+        ))
     }
 
     fn count_unreadable(&mut self, call: &Call, mut unreadable: Unreadable) -> Answer {

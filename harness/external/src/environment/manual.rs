@@ -93,7 +93,7 @@ impl ExternalCluster {
         let mut request = Request {
             session: None,
             connection: None,
-            request_id: self.new_request_id(f),
+            request_id: self.calls.new_request_id(f),
             id: self.queries.register(QueryPurpose::Waited),
             client: FIRST_MANUAL_CLIENT + usize::from(node.0),
             node: self.layout.client_node(&self.system_file, node).to_string(),
@@ -105,19 +105,19 @@ impl ExternalCluster {
             new,
             timeout_ms: limit.as_millis() as u64,
             listen_ms: (f == "watch").then_some(LISTEN_MS),
-            raw: self.clients.is_none(),
+            raw: self.drivers.user.is_none(),
             setup: self.layout.from_setup.clone(),
             delivery,
         };
-        self.sessions.number(&self.system_file, &mut request);
-        let driver = self.clients.as_mut().unwrap_or(&mut self.built_in_driver);
+        self.calls.sessions.number(&self.system_file, &mut request);
+        let driver = self.drivers.for_operations();
         driver
             .send(&request)
             .map_err(|error| StartError::new(format!("cannot send a request to the driver: {error}")))?;
         let limit = limit + RESPONSE_GRACE;
         let mut response = self.wait_at_most(request.id, limit)?.unwrap_or_else(|| {
             let mut why = format!("the driver did not respond within {} s", limit.as_secs());
-            let last = self.driver_logs[usize::from(self.clients.is_some())].last_lines();
+            let last = self.drivers.last_lines();
             if !last.is_empty() {
                 why += &format!("; its last output:\n{last}");
             }
@@ -126,7 +126,7 @@ impl ExternalCluster {
                 ..Response::default()
             }
         });
-        self.sessions.on_response(&response);
+        self.calls.sessions.on_response(&response);
         response.node.get_or_insert(request.node);
         Ok(response)
     }
@@ -207,7 +207,7 @@ impl ExternalCluster {
 
     /// The command that runs a program on the clients' side of the network, if the nodes cannot be reached from outside.
     pub fn client_shell(&self) -> Option<String> {
-        let client = self.built_in_driver.id();
+        let client = self.drivers.built_in.id();
         let is_separate = |kind: &str| {
             let of = |process: &str| std::fs::read_link(format!("/proc/{process}/ns/{kind}")).ok();
             of(&client.to_string()) != of("self")
@@ -223,12 +223,12 @@ impl ExternalCluster {
 
     /// The operations that the driver or the system file supports.
     pub fn operations(&self) -> &[String] {
-        &self.clients.as_ref().unwrap_or(&self.built_in_driver).operations
+        self.drivers.operations()
     }
 
     /// The workload that the driver was started for.
     pub fn workload(&self) -> &str {
-        &self.workload
+        &self.calls.workload
     }
 
     /// How many requests were sent outside a test; it makes keys unique.

@@ -26,7 +26,6 @@ mod programs;
 mod queries;
 mod readiness;
 mod relays;
-mod resends;
 mod responses;
 mod restart;
 mod run;
@@ -36,9 +35,8 @@ mod shared_disk;
 mod start;
 mod stray_values;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
@@ -50,16 +48,14 @@ use perjury_verdict::DiskConflictKind;
 use perjury_verdict::responses::SeenForm;
 
 use super::data_paths;
-use super::driver::{Driver, DriverOutput, EmbeddedDriver, SendRequest};
+use super::driver::EmbeddedDriver;
 use super::layout::Layout;
 use super::load::{Deliveries, Resends};
-use crate::driver::{DriverConfig, Hello};
 use crate::installed;
 use directories::Modes;
-use drivers::start_driver;
+use drivers::{DriverLaunch, Drivers};
 use faults::ActiveFaults;
 use leader::Leaders;
-use logs::Log;
 pub(super) use outside_files::FRESH_DIRECTORY_HINT;
 use perjury_clients::message::Response;
 use perjury_clients::protocol::secrets::Secrets;
@@ -70,8 +66,7 @@ use perjury_inject::host::guard::Guard;
 use perjury_inject::host::supervisor::Report;
 use perjury_inject::net::relay::Relay;
 use perjury_inject::net::{Address, Net};
-use perjury_inject::subprocess;
-use perjury_system_file::{SystemFile, required_keys, split_command};
+use perjury_system_file::{SystemFile, required_keys};
 use programs::Programs;
 use queries::{Querier, Queries};
 use readiness::Readiness;
@@ -173,18 +168,11 @@ enum LoopEvent {
 pub struct ExternalCluster {
     system_file: Arc<SystemFile>,
     layout: Layout,
-    workload: String,
-    deliveries: Deliveries,
     progress: Events,
     // Fields drop in order, and drivers and programs must exit before their network is removed.
-    embedded: Option<SendRequest>,
-    clients: Option<Driver>,
-    built_in_driver: Driver,
+    drivers: Drivers,
     relay: Option<Relay>,
     store_relays: StoreRelays,
-    resends: Resends,
-    /// The logs of the built-in driver and of the user's driver.
-    driver_logs: [Log; 2],
     secrets: Arc<Secrets>,
     programs: Programs,
     queries: Queries,
@@ -193,9 +181,7 @@ pub struct ExternalCluster {
     event_sender: Sender<LoopEvent>,
     faults: ActiveFaults,
     procedures: procedures::Procedures,
-    /// The node of each pending attempt. With roles, it may be another than the runner chose.
-    recipients: HashMap<u64, Node>,
-    held: responses::HeldResponses,
+    calls: calls::Calls,
     output: inspection::OutputState,
     restart_crashed: bool,
     exits: exits::Exits,
@@ -204,10 +190,7 @@ pub struct ExternalCluster {
     readiness: Readiness,
     old_data: old_data::OldDataCheck,
     outside_files: outside_files::OutsideFiles,
-    responses: calls::ResponseState,
-    forms: responses::FormLog,
     login: login::Login,
-    sessions: sessions::Sessions,
     /// Set while the disks are recorded.
     outside_watch: Option<outside_state::Watch>,
     /// Set if it starts on an image.
@@ -225,8 +208,8 @@ impl ExternalCluster {
     /// If the machine lacks a required resource, or the system does not start. No process is left running.
     pub fn start(config: ExternalConfig, net: Box<dyn Net>) -> Result<Self, StartError> {
         let mut cluster = Self::prepare(config, net)?;
-        if let Some(driver) = &cluster.clients {
-            check_operations(&driver.operations, &cluster.system_file, &cluster.workload)?;
+        if let Some(driver) = &cluster.drivers.user {
+            check_operations(&driver.operations, &cluster.system_file, &cluster.calls.workload)?;
         }
         cluster.bring_up()?;
         Ok(cluster)
@@ -332,80 +315,20 @@ impl ExternalCluster {
                 }))
             }));
         }
-        let hello = Hello {
-            hello: 1,
-            nodes: addresses(&client_layout, |address| address.direct.to_string()),
-            workload: workload.clone(),
-            system_file: None,
-        };
-        let forms = responses::FormLog::default();
-        let on_output = |what: &'static str| {
-            let forms = forms.clone();
-            let (sender, secrets, kills) = (sender.clone(), Arc::clone(&secrets), programs.kills.clone());
-            move |output| {
-                let event = match output {
-                    DriverOutput::Answer(mut response) => {
-                        forms.record(&mut response);
-                        LoopEvent::Answered(responses::screen(response, &secrets, &kills))
-                    }
-                    DriverOutput::Silent(why) => LoopEvent::Silent {
-                        what,
-                        kind: HarnessErrorKind::DriverFailed,
-                        why: secrets.redact(&why),
-                    },
-                };
-                // Sending fails only if the run is over.
-                let _ = sender.send(event);
-            }
-        };
-        let mut built_in = perjury_inject::host::spawn::this_program(program.as_deref())
-            .map_err(|error| cannot("cannot start the clients", error))?;
-        built_in.arg(subprocess::CLIENTS);
-        let mut logs = ["clients", "driver"].map(|name| Log::new(&folder, name, &secrets));
-        let built_in_hello = Hello {
-            system_file: Some(Box::new(DriverConfig {
-                file: system_file.file.clone(),
-                folder: system_file.folder.clone(),
-                text: system_file.text.clone(),
-                settings: system_file.settings.clone(),
-                layout: client_layout.clone(),
-            })),
-            ..hello.clone()
-        };
-        let built_in_driver = start_driver(
-            &mut *net,
-            built_in,
-            &built_in_hello,
-            &mut logs[0],
-            on_output("the built-in driver"),
-        )
-        .map_err(|error| error.reword(|why| secrets.redact(&format!("the built-in driver: {why}"))))?;
-        let embedded = client.map(|client| client.start(&hello, Arc::new(on_output("the client"))));
         let mut output = inspection::OutputState::default();
-        let mut clients = match system_file.clients.driver.as_ref().filter(|_| embedded.is_none()) {
-            Some(text) => {
-                let context = client_layout.client_context(
-                    &system_file,
-                    layout.client_node(&system_file, Node(1)),
-                    None,
-                );
-                let words =
-                    split_command(&system_file.render(text, &context).map_err(failed)?).map_err(failed)?;
-                let mut command = Command::new(&words[0]);
-                command.args(&words[1..]).current_dir(&system_file.folder);
-                command.envs(system_file.aws_environment(&context).unwrap_or_default());
-                output
-                    .prepare_driver(&mut command, &system_file, layout.root())
-                    .map_err(|error| cannot("cannot start the driver", error))?;
-                let driver = start_driver(&mut *net, command, &hello, &mut logs[1], on_output("the driver"));
-                let driver = driver
-                    .map_err(|error| error.reword(|why| secrets.redact(&format!("the driver: {why}"))))?;
-                guard.watch(driver.id());
-                Some(driver)
-            }
-            None => None,
+        let launch = DriverLaunch {
+            system_file: &system_file,
+            layout: &client_layout,
+            workload: &workload,
+            program: program.as_deref(),
+            client,
+            folder: &folder,
+            secrets: &secrets,
+            kills: &programs.kills,
+            events: &sender,
         };
-        drivers::take_leader_query(&system_file, clients.as_mut())?;
+        let drivers = Drivers::start(launch, &mut *net, &mut guard, &mut output)?;
+        let system_file = Arc::new(system_file);
         let folders = programs
             .iter()
             .filter(|program| !program.launch.creates_cwd && !system_file.is_remote());
@@ -417,20 +340,21 @@ impl ExternalCluster {
         Ok(ExternalCluster {
             outside_files: outside_files::OutsideFiles::new(folders, &folder),
             old_data: Default::default(),
-            system_file: Arc::new(system_file),
+            calls: calls::Calls::new(
+                &system_file,
+                &secrets,
+                workload,
+                deliveries,
+                resends,
+                drivers.operations(),
+            ),
+            system_file,
             layout,
-            workload,
-            deliveries,
             progress,
-            embedded,
-            clients,
-            built_in_driver,
+            drivers,
             relay,
             store_relays,
-            resends,
             procedures: Default::default(),
-            recipients: HashMap::new(),
-            driver_logs: logs,
             secrets,
             programs,
             queries: Queries::new(program),
@@ -438,17 +362,13 @@ impl ExternalCluster {
             events,
             event_sender: sender,
             faults: ActiveFaults::default(),
-            held: Default::default(),
             output,
             restart_crashed,
             exits: Default::default(),
             data_checks: procedures::RunningChecks::new(recovery_limit),
             leaders: Leaders::default(),
             readiness: Default::default(),
-            responses: Default::default(),
-            forms,
             login: Default::default(),
-            sessions: Default::default(),
             outside_watch: None,
             resumption: None,
             began: Instant::now(),
@@ -466,7 +386,12 @@ impl ExternalCluster {
 
     /// The forms of the responses to operations so far.
     pub fn forms(&self) -> Vec<SeenForm> {
-        self.forms.all()
+        self.drivers.forms.all()
+    }
+
+    /// The first few files that the nodes seem to write outside their data directories.
+    pub fn describe_outside_files(&self) -> Option<String> {
+        self.outside_files.describe(&self.programs, self.layout.root())
     }
 
     /// The credentials of this run.
@@ -497,17 +422,6 @@ impl ExternalCluster {
         addresses(&self.layout, |address| address.direct.to_string())
     }
 
-    fn stop_driver(&mut self) {
-        if let Some((driver, guard)) = self
-            .clients
-            .take()
-            .map(|driver| driver.id())
-            .zip(self.guard.as_mut())
-        {
-            guard.forget(driver);
-        }
-    }
-
     /// The node that is currently known to lead.
     fn known_leader(&self) -> Option<Node> {
         self.leaders.view(&self.programs).leader.map(|(node, _)| node)
@@ -521,8 +435,8 @@ impl ExternalCluster {
     fn pollers(&mut self) -> (Querier<'_>, &mut Leaders, &mut Readiness) {
         let querier = Querier {
             queries: &mut self.queries,
-            driver: &mut self.built_in_driver,
-            user_driver: self.clients.as_mut(),
+            driver: &mut self.drivers.built_in,
+            user_driver: self.drivers.user.as_mut(),
             net: &mut *self.net,
             event_sender: &self.event_sender,
             system_file: &self.system_file,
@@ -545,7 +459,7 @@ impl std::fmt::Debug for ExternalCluster {
 
 impl Drop for ExternalCluster {
     fn drop(&mut self) {
-        self.stop_driver();
+        self.drivers.stop_user(self.guard.as_mut());
         self.programs.kill_all();
     }
 }

@@ -34,7 +34,7 @@ impl ExternalCluster {
             return None;
         }
         let guard = owner.cloned().or_else(|| {
-            self.stop_driver();
+            self.drivers.stop_user(self.guard.as_mut());
             self.guard.take().map(Arc::new)
         })?;
         Some(Box::new(StoppedCluster {

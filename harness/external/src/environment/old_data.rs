@@ -160,7 +160,7 @@ impl ExternalCluster {
             self.send_check_request(NodeCheck {
                 calls: FIRST_KEYS
                     .iter()
-                    .filter_map(|key| read_of(&self.workload, key))
+                    .filter_map(|key| read_of(&self.calls.workload, key))
                     .collect(),
                 probe,
                 found: None,
@@ -181,7 +181,7 @@ impl ExternalCluster {
                     .filter(|call| call.f == Function::Read)
                     .map(|call| call.key);
                 if let Some((key, found)) = key.zip(check.found.take()) {
-                    self.responses.strays.on_read(&key, &found);
+                    self.calls.responses.strays.on_read(&key, &found);
                 }
                 self.send_check_request(check);
             } else if check.found.is_none() {
@@ -201,21 +201,21 @@ impl ExternalCluster {
         let Some(call) = check.calls.front() else { return };
         let f = match self.system_file.clients.has_driver() {
             true => call.f.name(),
-            false => key_of(&self.workload, &call.f),
+            false => key_of(&self.calls.workload, &call.f),
         };
         let timeout_ms = check.probe.timeout_ms.max(LEAST_TIMEOUT_MS);
         let id = self.queries.register(QueryPurpose::Waited);
         let mut request = Request {
             id,
             f: f.to_owned(),
-            request_id: self.new_request_id(f),
+            request_id: self.calls.new_request_id(f),
             key: call.key.to_string(),
             value: serde_json::json!(call.value),
             timeout_ms,
             ..check.probe.clone()
         };
-        self.sessions.number(&self.system_file, &mut request);
-        self.send_to_clients(request);
+        self.calls.sessions.number(&self.system_file, &mut request);
+        self.drivers.send(request);
         check.deadline = Instant::now() + Duration::from_millis(timeout_ms) + GRACE;
         self.old_data.running.insert(id, check);
     }
@@ -246,7 +246,10 @@ impl ExternalCluster {
             .filter(|one| keys.insert(&one.key))
             .find(|one| !is_new(one))?;
         let value = serde_json::json!(old.completion.value);
-        if required_keys(&self.workload).is_empty() || !has_data(&value) || !delivered.clone().any(is_new) {
+        if required_keys(&self.calls.workload).is_empty()
+            || !has_data(&value)
+            || !delivered.clone().any(is_new)
+        {
             return None;
         }
         let message = format!(

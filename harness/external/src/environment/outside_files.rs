@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use perjury_inject::host::processes;
 
-use super::ExternalCluster;
+use super::programs::Programs;
 
 /// The search ends after this many directory entries. It begins with the nearest.
 const MAX_ENTRIES: usize = 2_000;
@@ -67,22 +67,18 @@ impl OutsideFiles {
         }
         files
     }
-}
 
-impl ExternalCluster {
     /// The files that nodes have open for writing, or that have changed in their working directories.
-    fn written_outside(&self) -> BTreeSet<PathBuf> {
-        let outside = &self.outside_files;
-        let changed = outside
+    fn written(&self, programs: &Programs, root: &Path) -> BTreeSet<PathBuf> {
+        let changed = self
             .scan(BTreeSet::new())
             .into_iter()
-            .filter(|(_, time)| *time >= outside.since);
-        let open = self
-            .programs
+            .filter(|(_, time)| *time >= self.since);
+        let open = programs
             .list_processes()
             .into_iter()
             .flat_map(processes::list_written_files);
-        let root = self.layout.root().canonicalize().unwrap_or_default();
+        let root = root.canonicalize().unwrap_or_default();
         // Our output may be redirected or piped to a file there.
         let related = processes::list_descendants(std::os::unix::process::parent_id()).unwrap_or_default();
         let others = BTreeSet::from_iter(related.into_iter().flat_map(processes::list_written_files));
@@ -91,13 +87,13 @@ impl ExternalCluster {
                 .map(|(path, _)| path)
                 .filter(|path| !others.contains(path)),
         )
-        .filter(|path| !path.starts_with(&root) && !path.starts_with(&outside.logs))
+        .filter(|path| !path.starts_with(&root) && !path.starts_with(&self.logs))
         .collect()
     }
 
     /// The first few files that the nodes seem to write outside their data directories.
-    pub fn describe_outside_files(&self) -> Option<String> {
-        list_some(&self.written_outside())
+    pub fn describe(&self, programs: &Programs, root: &Path) -> Option<String> {
+        list_some(&self.written(programs, root))
     }
 }
 

@@ -15,7 +15,7 @@ use perjury_verdict::DiskConflictKind;
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::sessions::Sessions;
 use super::{ExternalCluster, LoopEvent, calls, leader, readiness};
-use perjury_clients::message::Request;
+use perjury_clients::message::{Request, Response};
 
 /// How long a driver may take to report an operation beyond its timeout.
 const GRACE: Duration = Duration::from_millis(500);
@@ -40,7 +40,7 @@ impl ExternalCluster {
         }
         if self.resumption.is_some() {
             self.login.on_restart(self.layout.nodes);
-            self.sessions = Sessions::resumed_at(self.start_ns());
+            self.calls.sessions = Sessions::resumed_at(self.start_ns());
         }
         // Exits need a time while the loop runs. It then returns the exact one.
         self.began = Instant::now();
@@ -51,7 +51,7 @@ impl ExternalCluster {
     /// Completes the checks of the nodes' data, and stops the cluster. Returns what that data and the nodes' own output show.
     pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
         let data = self.finish_data_checks(finished);
-        self.responses.finish(finished);
+        self.calls.responses.finish(finished);
         finished.responses.forms.extend(self.forms());
         finished.responses.ok = self
             .system_file
@@ -77,7 +77,7 @@ impl ExternalCluster {
             .map(|(node, reason)| Failure::NodeDied { node, at, reason });
         finished.failures.extend(crashes);
         finished.incidents.append(&mut self.exits.allowed);
-        finished.resends = self.resends.counts;
+        finished.resends = self.calls.resends.counts;
         let old_messages = self.find_old_messages(&finished.history);
         finished.doubts.extend(old_messages);
         finished.disk_conflicts = self.disk_conflicts();
@@ -97,16 +97,65 @@ impl ExternalCluster {
         }
     }
 
-    pub(super) fn send_to_clients(&mut self, request: Request) {
-        // If the driver does not accept the request, the operation times out and is indeterminate.
-        let _ = match &mut self.embedded {
-            Some(send) => send(request),
-            None => self
-                .clients
-                .as_mut()
-                .unwrap_or(&mut self.built_in_driver)
-                .send(&request),
+    /// Passes the response to a client's attempt on to the runner.
+    fn on_response(&mut self, response: Response, inbox: &mut Inbox) {
+        let Some(response) = self.calls.resends.on_response(response, Instant::now()) else {
+            return;
         };
+        let (call, is_ok) = (inbox.take_pending(response.id), response.ok);
+        if let Some((call, node)) = call.as_ref().zip(self.calls.recipient(response.id)) {
+            self.check_login(node, &response);
+            if &*call.key == PROBE_KEY {
+                self.drivers.forms.count_probe(&response);
+            }
+        }
+        if let Some((input, responder)) = self.calls.finish(call.as_ref(), response) {
+            if let Some(node) = responder.filter(|_| is_ok) {
+                self.resend_after_restart(node);
+            }
+            inbox.push(input);
+        }
+    }
+
+    /// Sends the further attempts that are due, and returns when the next one is.
+    fn resend_due(&mut self) -> Option<Instant> {
+        for index in 0..self.layout.processes.len() {
+            if std::mem::take(&mut self.programs.get_mut(index).has_restarted) {
+                let node = self.programs.get(index).process.node;
+                self.login.on_restart(self.layout.nodes);
+                self.calls
+                    .resends
+                    .on_restart(Some(node).filter(|node| self.serves_clients(*node)));
+            }
+        }
+        let now = Instant::now();
+        if self.calls.resends.next()? <= now {
+            let nodes = Vec::from_iter(
+                (1..=self.layout.nodes)
+                    .map(Node)
+                    .filter(|node| self.serves_clients(*node)),
+            );
+            for (request, reason) in self.calls.resends.take_due(now, &nodes) {
+                self.resend(request, &reason);
+            }
+        }
+        self.calls.resends.next()
+    }
+
+    /// Sends operations from before a restart to a node that has served a request.
+    fn resend_after_restart(&mut self, node: Node) {
+        for request in self.calls.resends.take_late(node, Instant::now()) {
+            self.resend(request, "after a restart");
+        }
+    }
+
+    pub(super) fn serves_clients(&self, node: Node) -> bool {
+        self.layout.client_node(&self.system_file, node) == node
+    }
+
+    fn resend(&mut self, mut request: Request, reason: &str) {
+        request.setup.clone_from(&self.layout.from_setup);
+        self.drivers.resend(request, reason);
     }
 
     /// Handles anything but the response to a client's attempt.
@@ -174,22 +223,24 @@ impl ExternalCluster {
 impl Cluster for ExternalCluster {
     fn send(&mut self, attempt: Attempt, inbox: &mut Inbox) {
         let id = attempt.id;
-        let Some(call) = self.adapt_probe(attempt.call, id) else {
+        let Some(call) = self.calls.adapt_probe(attempt.call, id) else {
             return inbox.answer(id, calls::success(Value::Nil));
         };
         let node = self.layout.client_node(&self.system_file, attempt.node);
-        self.recipients.insert(id, node);
         let request = Request {
             id,
             client: attempt.client,
             node: node.to_string(),
+            leader: self.known_leader().map(|leader| leader.to_string()),
+            timeout_ms: attempt.timeout_ms,
+            setup: self.layout.from_setup.clone(),
             ..Request::default()
         };
-        let request = self.request_for(&call, attempt.timeout_ms, request);
+        let request = self.calls.request_for(&call, request, self.procedures.is_ending);
         self.old_data.note_request(&request);
         self.exits.is_in_trial |=
-            self.resends.phase == Phase::Start && request.f == "write" && request.key != PROBE_KEY;
-        self.send_operation(request);
+            self.calls.resends.phase == Phase::Start && request.f == "write" && request.key != PROBE_KEY;
+        self.drivers.send(self.calls.begin(request, node));
         inbox.await_answer(id, call, Duration::from_millis(attempt.timeout_ms) + GRACE);
     }
 
@@ -211,7 +262,7 @@ impl Cluster for ExternalCluster {
         self.poll_restarted(now);
         let (mut querier, _, readiness) = self.pollers();
         readiness.poll(&mut querier, now, ready_pause, inbox);
-        while let Some(response) = self.held.release(now, &self.programs.kills) {
+        while let Some(response) = self.calls.held.release(now, &self.programs.kills) {
             self.on_response(response, inbox);
         }
         for input in self.faults.take_finished().collect::<Vec<_>>() {
@@ -236,7 +287,7 @@ impl Cluster for ExternalCluster {
             self.leaders.next(),
             self.faults.next(),
             self.readiness.next(),
-            self.held.next(),
+            self.calls.held.next(),
             self.poll_old_data(now, inbox),
         ]
         .into_iter()
@@ -256,7 +307,7 @@ impl Cluster for ExternalCluster {
                 if response.unframed_since.is_some()
                     && (self.restart_crashed || self.programs.may_any_exit() || self.may_store_fail())
                 {
-                    self.held.hold(response);
+                    self.calls.held.hold(response);
                 } else {
                     self.on_response(response, inbox);
                 }
@@ -276,7 +327,7 @@ impl Cluster for ExternalCluster {
     fn begin_phase(&mut self, phase: Phase, inbox: &mut Inbox) {
         self.old_data.is_starting = phase == Phase::Start && self.resumption.is_none();
         self.procedures.is_ending = phase > Phase::Main;
-        (self.resends.phase, self.exits.is_in_trial) = (phase, false);
+        (self.calls.resends.phase, self.exits.is_in_trial) = (phase, false);
         self.start_data_checks(phase, inbox.instant_at(0) - Duration::from_nanos(self.start_ns()));
         if phase == Phase::Recover {
             let (mut querier, _, readiness) = self.pollers();

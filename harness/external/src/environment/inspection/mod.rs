@@ -133,7 +133,7 @@ impl ExternalCluster {
                 let program = self.programs.get_mut(index);
                 program.evidence.sample(at_ns, program.log.length());
             }
-            self.output.driver.sample(at_ns, self.driver_logs[1].length());
+            self.output.driver.sample(at_ns, self.drivers.user_log().length());
         }
         Some(inbox.instant_at(self.output.next_sample_ns - self.start_ns()))
     }
@@ -160,7 +160,7 @@ impl ExternalCluster {
         // The driver comes first, since it may fail once the nodes are gone.
         let driver = Output {
             name: DRIVER,
-            log: self.driver_logs[1].path(),
+            log: self.drivers.user_log().path(),
             evidence: &self.output.driver,
         };
         assertions.read(&driver);
