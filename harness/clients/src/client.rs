@@ -336,10 +336,14 @@ impl TemplateClient<'_> {
         let Exchange::Answered(reply) = exchange else {
             return rules.interpret(exchange).outcome;
         };
-        let decision = match messages_of(&request.f, reply) {
+        let messages = messages_of(&request.f, reply);
+        // A stream has the form of its last message.
+        let last = messages.as_ref().and_then(|messages| messages.last().cloned());
+        let decision = match messages {
             Some(messages) => interpret_stream(&rules, &request.f, messages),
             None => rules.interpret(exchange),
         };
+        let reply = last.as_ref().unwrap_or(reply);
         let sample = Sample {
             rules,
             variant: request.delivery.variant,

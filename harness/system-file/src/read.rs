@@ -1,10 +1,11 @@
 //! Parses the TOML of a system file, and rejects unknown keys and values of the wrong type.
 
-use std::path::Path;
+use std::path::{Component, Path};
 use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::IsolationLevel;
+use perjury_nemesis::FilePattern;
 use perjury_runner::Failover;
 use perjury_workloads::Property;
 use toml::Spanned;
@@ -12,7 +13,6 @@ use toml::de::{DeString, DeTable, DeValue};
 
 use super::keys::{self, NODE, TOP};
 use super::placement::{self, Placement};
-use super::read_tables::file_pattern;
 use super::{
     Expression, Guarantee, LocatedTemplate, Problem, Problems, ProcessGroup, RequestTemplate, SystemFile,
     Template,
@@ -562,6 +562,24 @@ impl SystemFileReader<'_> {
             Some(self.read_expression(key, meaning)?),
         ))
     }
+}
+
+/// Validates a pattern of `corrupt`.
+fn file_pattern(word: &str) -> Result<FilePattern, String> {
+    let parsed = FilePattern::parse(word.strip_prefix("{{ data }}/").unwrap_or(word))?;
+    let pattern = &parsed.glob;
+    if pattern.is_empty()
+        || pattern.contains("{{")
+        || !Path::new(pattern)
+            .components()
+            .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
+    {
+        return Err(format!(
+            "{word:?} is not a pattern inside the data directory, such as \"wal/*.log\""
+        ));
+    }
+    glob::Pattern::new(pattern).map_err(|error| format!("{word:?}: {}", error.msg))?;
+    Ok(parsed)
 }
 
 /// The closest known word, if one is close enough to suggest.

@@ -1,9 +1,7 @@
 //! Parses `[role.NAME]`, `[fault.NAME]`, `[membership]` and `[workload.NAME]`.
 
-use std::path::{Component, Path};
 use std::time::Duration;
 
-use perjury_nemesis::FilePattern;
 use perjury_nemesis::MAX_NODES;
 use perjury_nemesis::{FaultName, TargetClass};
 use toml::de::DeTable;
@@ -17,24 +15,6 @@ use super::{
 };
 use crate::syntax::{ACCEPTS, ASK};
 
-/// Validates a pattern of `corrupt`.
-pub(super) fn file_pattern(word: &str) -> Result<FilePattern, String> {
-    let parsed = FilePattern::parse(word.strip_prefix("{{ data }}/").unwrap_or(word))?;
-    let pattern = &parsed.glob;
-    if pattern.is_empty()
-        || pattern.contains("{{")
-        || !Path::new(pattern)
-            .components()
-            .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
-    {
-        return Err(format!(
-            "{word:?} is not a pattern inside the data directory, such as \"wal/*.log\""
-        ));
-    }
-    glob::Pattern::new(pattern).map_err(|error| format!("{word:?}: {}", error.msg))?;
-    Ok(parsed)
-}
-
 /// Validates the name of a custom operation.
 fn operation_name(word: &str) -> Result<String, String> {
     if word.is_empty()
@@ -46,10 +26,10 @@ fn operation_name(word: &str) -> Result<String, String> {
             "invalid operation {word:?}; expected letters, digits, '-' and '_'"
         ));
     }
-    // These have arguments of their own, or another meaning to the built-in driver. Released files may use `idempotent`.
+    // These have arguments of their own, or another meaning to the built-in driver. Released files may use the newer keys.
     if perjury_workloads::operations::find(word).is_some_and(|row| row.has_special_arguments())
         || [ACCEPTS, ASK].contains(&word)
-        || keys::names(CLIENT).contains(&word) && word != "idempotent"
+        || keys::names(CLIENT).contains(&word) && !["idempotent", "renew_login"].contains(&word)
     {
         return Err(format!("the name {word:?} is reserved; choose another"));
     }

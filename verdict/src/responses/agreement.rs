@@ -13,8 +13,12 @@ struct KeyFacts<'h> {
     /// The first operation that may have changed it.
     first_change: Option<&'h Operation>,
     is_deleted: bool,
+    /// From when it is known to have had a value.
+    known_since: Option<u64>,
     /// The reads that found something, in the order of their invocations.
     reads: Vec<(&'h Operation, &'h Value)>,
+    /// The same for all reads.
+    all_reads: Vec<(&'h Operation, &'h Value)>,
     /// When the write of each value returned.
     writes: BTreeMap<&'h Value, u64>,
     /// The single values and the messages that clients got.
@@ -27,6 +31,11 @@ fn is_empty(value: &Value) -> bool {
     *value == Value::Nil || elements(value).is_empty()
 }
 
+/// Workloads write positive integers, which a default or a message is not.
+fn is_plausible(value: &Value) -> bool {
+    matches!(value, Value::Int(1..) | Value::List(_))
+}
+
 impl<'h> Facts<'h> {
     pub fn of(history: &'h History) -> Self {
         let mut keys: BTreeMap<_, KeyFacts<'_>> = BTreeMap::new();
@@ -37,11 +46,12 @@ impl<'h> Facts<'h> {
                 facts.writes.insert(value, operation.returned());
             }
             let is_ok = operation.completion.outcome == Outcome::Ok;
-            for (key, value) in results_of(operation)
-                .into_iter()
-                .filter(|(_, value)| is_ok && !is_empty(value))
-            {
+            for (key, value) in results_of(operation).into_iter().filter(|_| is_ok) {
                 let facts = keys.entry(key).or_default();
+                facts.all_reads.push((operation, value));
+                if is_empty(value) {
+                    continue;
+                }
                 facts.reads.push((operation, value));
                 facts
                     .seen
@@ -61,6 +71,16 @@ impl<'h> Facts<'h> {
                     facts.is_deleted |= f == "delete";
                 }
             }
+        }
+        for facts in keys.values_mut() {
+            let written = facts
+                .seen
+                .iter()
+                .filter_map(|value| facts.writes.get(value))
+                .copied();
+            facts.known_since = written
+                .chain(facts.reads.first().map(|(read, _)| read.returned()))
+                .min();
         }
         Facts(keys)
     }
@@ -89,8 +109,14 @@ impl<'h> Facts<'h> {
                 .get(&key)
                 .map_or(Some(true), |facts| facts.allows_read(operation, value));
         }
-        let facts = self.0.get(&operation.key.as_ref())?;
-        matches!(operation.f.name(), "enqueue" | "send").then(|| facts.seen.contains(&operation.argument))
+        let (facts, result) = (self.0.get(&operation.key.as_ref())?, &operation.completion.value);
+        match operation.f.name() {
+            "enqueue" | "send" => Some(facts.seen.contains(&operation.argument)),
+            "delete" => facts.shows_delete(operation),
+            "generate" => Some(!matches!(result, Value::Int(..=0))),
+            "dequeue" | "poll" | "watch" => (!is_empty(result)).then(|| is_plausible(result)),
+            _ => None,
+        }
     }
 }
 
@@ -108,10 +134,21 @@ impl KeyFacts<'_> {
         }
     }
 
+    fn shows_delete(&self, delete: &Operation) -> Option<bool> {
+        let next = self
+            .all_reads
+            .partition_point(|(read, _)| read.invoked.index < delete.returned());
+        let (_, found) = self.all_reads.get(next)?;
+        let is_older = self
+            .writes
+            .get(found)
+            .is_some_and(|at| *at < delete.invoked.index);
+        (is_empty(found) || is_older).then_some(!is_older)
+    }
+
     fn allows_read(&self, read: &Operation, value: &Value) -> Option<bool> {
         if !is_empty(value) {
-            // Workloads write positive integers, which a default or a message is not.
-            return Some(matches!(value, Value::Int(1..) | Value::List(_)));
+            return Some(is_plausible(value));
         }
         if self
             .first_change
@@ -119,11 +156,13 @@ impl KeyFacts<'_> {
         {
             return Some(true);
         }
-        let was_found = self
+        let was_found = self.known_since.is_some_and(|since| since < read.invoked.index);
+        // Values are unique, so no delete comes between two reads of one.
+        let next = self
             .reads
-            .first()
-            .is_some_and(|(first, _)| first.returned() < read.invoked.index);
-        (was_found && !self.is_deleted).then_some(false)
+            .partition_point(|(other, _)| other.invoked.index < read.invoked.index);
+        let is_between = matches!(self.reads.get(next.saturating_sub(1)..=next), Some([before, after]) if before.1 == after.1);
+        (was_found && (!self.is_deleted || is_between)).then_some(false)
     }
 }
 

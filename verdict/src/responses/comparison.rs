@@ -1,8 +1,7 @@
 //! Finds the unusual forms among those that were taken to mean the same.
 //!
 //! The usual form is the one that the history agrees with best, which need not be the most frequent: two followers reject more
-//! requests than their leader serves. Another form is unusual if it differs from that one in a way that is rare, or that the history
-//! does not confirm.
+//! requests than their leader serves. Another form is unusual if it differs from that one in a way that the history does not explain.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +9,7 @@ use perjury_checker::History;
 use serde_json::Value as Json;
 
 use super::agreement::Facts;
-use super::{DATA, Form, Meaning, Responses, VARIES, suggestion};
+use super::{DATA, Form, Meaning, Responses, VARIES, is_default, is_message, suggestion};
 use crate::words::plural;
 
 /// A difference is frequent if one in this many responses has it.
@@ -19,6 +18,9 @@ const FREQUENT: u64 = 5;
 /// It is confirmed by this many operations, if at most a tenth more of them are contradicted than with the usual form.
 const MIN_CONFIRMED: u64 = 10;
 const TOLERATED_SHARE: f64 = 0.1;
+
+/// This many operations may still get an old value after a new one has replaced it.
+const MAX_OVERLAP: usize = 10;
 
 /// A form's flags and codes, by the expression that reads each.
 pub(super) type Marks = BTreeMap<String, Json>;
@@ -33,8 +35,9 @@ pub(super) struct Group<'a> {
     count: u64,
     operations: Vec<usize>,
     all: Tally,
-    /// Of the first writes of keys, whose responses may say so.
-    first_writes: Tally,
+    /// How many of the operations are the first write of their key.
+    first_writes: u64,
+    probes: u64,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -57,6 +60,11 @@ impl Tally {
 
 fn is_comparable(one: &Form, other: &Form) -> bool {
     (&one.f, one.variant, one.meaning) == (&other.f, other.variant, other.meaning)
+}
+
+/// Whether a value could be a term, a node's number or a process id. So could a code.
+fn may_be_identity(value: &Json) -> bool {
+    *value == VARIES || value.as_i64().or_else(|| value.as_str()?.parse().ok()) > Some(0)
 }
 
 fn marks_of(form: &Form) -> Marks {
@@ -102,9 +110,11 @@ fn settled_marks(responses: &Responses) -> Vec<Marks> {
                 let same = peers.iter().filter(|(_, marks)| marks.get(path) == Some(value));
                 same.map(|(seen, _)| seen.count).sum()
             };
-            let is_default =
-                value.is_null() || value.is_boolean() || *value == "" || *value == 0 || *value == "0";
-            if !is_default && count(&VARIES.into()) > 0 && count(value) * FREQUENT < total {
+            if !is_default(value)
+                && !is_message(path == "text", value)
+                && count(&VARIES.into()) > 0
+                && count(value) * FREQUENT < total
+            {
                 *value = VARIES.into();
             }
         }
@@ -130,22 +140,18 @@ impl<'a> Comparison<'a> {
             };
             let index = groups.iter().position(is_same).unwrap_or(groups.len());
             if index == groups.len() {
-                let (all, first_writes) = Default::default();
                 groups.push(Group {
                     form,
                     marks,
                     count: 0,
                     operations: Vec::new(),
-                    all,
-                    first_writes,
+                    all: Tally::default(),
+                    first_writes: 0,
+                    probes: 0,
                 });
             }
             groups[index].count += seen.count;
-            groups[index].all.confirmed += if form.meaning == Meaning::Nothing {
-                seen.probes
-            } else {
-                0
-            };
+            groups[index].probes += seen.probes * u64::from(form.meaning == Meaning::Nothing);
             group_of.push(index);
         }
         let mut comparison = Comparison {
@@ -169,9 +175,7 @@ impl<'a> Comparison<'a> {
                 );
                 group.operations.push(operation.id);
                 group.all.add(agrees);
-                group
-                    .first_writes
-                    .add(agrees.filter(|_| facts.is_first_change(operation)));
+                group.first_writes += u64::from(facts.is_first_change(operation));
             }
         }
         comparison
@@ -187,12 +191,12 @@ impl<'a> Comparison<'a> {
         // A rare form may be lucky enough never to be contradicted.
         let total: u64 = groups.iter().map(|group| group.count).sum();
         let rank = |group: &Group<'_>| {
-            let doubt = group.all.doubt()
-                + if group.count * 4 * FREQUENT < total {
-                    TOLERATED_SHARE
-                } else {
-                    0.0
-                };
+            let tally = Tally {
+                confirmed: group.all.confirmed + group.probes,
+                ..group.all
+            };
+            let is_rare = group.count * 4 * FREQUENT < total;
+            let doubt = tally.doubt() + if is_rare { TOLERATED_SHARE } else { 0.0 };
             ((doubt / TOLERATED_SHARE) as u64, u64::MAX - group.count)
         };
         groups.sort_by_cached_key(|group| rank(group));
@@ -214,39 +218,49 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Whether responses with this difference are known to mean what they seem to.
-    fn is_ordinary(&self, (path, value): Difference<'_>, group: &Group<'_>, usual: &Group<'_>) -> bool {
-        let has = |other: &&Group<'_>| other.marks.get(path) == value;
+    /// For an empty result, the usual response with a value. That of a damaged key may look the same.
+    fn with_value(&self, group: &Group<'_>) -> Option<&Group<'a>> {
         let found = Form {
             meaning: Meaning::Value,
             ..group.form.clone()
         };
-        // A damaged key may be empty in a response that looks like any other.
-        let with_value = self
-            .usual(&found, false)
-            .filter(|_| group.form.meaning == Meaning::Nothing);
-        let peers = self.ranked(group.form).into_iter();
-        let first_write = peers
-            .max_by_key(|peer| peer.first_writes.confirmed)
-            .filter(|peer| peer.first_writes.doubt() < 0.3);
-        if with_value.into_iter().chain(first_write).any(|other| has(&other)) {
+        self.usual(&found, false)
+            .filter(|_| group.form.meaning == Meaning::Nothing)
+    }
+
+    /// Whether responses with this difference are known to mean what they seem to.
+    fn is_ordinary(
+        &self,
+        difference @ (path, value): Difference<'_>,
+        group: &Group<'_>,
+        usual: &Group<'_>,
+    ) -> bool {
+        let has = |other: &&Group<'_>| other.marks.get(path) == value;
+        if self.with_value(group).iter().any(has) || self.marks_first_writes(difference, group) {
             return true;
         }
-        // A field such as a term is in the responses to other operations too.
-        let is_related = |other: &&Group<'_>| {
-            matches!(other.form.meaning, Meaning::Done | Meaning::Value)
-                && (value.is_some() || other.form.f == group.form.f)
+        // A rejection returns no real value, and one that still takes effect looks confirmed. So writes count only for deletes.
+        let is_identity = [value, usual.marks.get(path)]
+            .into_iter()
+            .all(|value| value.is_some_and(may_be_identity));
+        let is_related = |other: &&Group<'_>| match other.form.meaning {
+            Meaning::Value => value.is_some() || other.form.f == group.form.f,
+            Meaning::Done => other.form.f == "delete" && group.form.f == "delete",
+            _ => false,
         };
         let carriers = Vec::from_iter(self.groups.iter().filter(is_related).filter(has));
+        let tally = Tally {
+            confirmed: carriers.iter().map(|carrier| carrier.all.confirmed).sum(),
+            contradicted: carriers.iter().map(|carrier| carrier.all.contradicted).sum(),
+        };
+        if is_identity && (tally.confirmed > tally.contradicted || self.has_replaced(difference, usual)) {
+            return true;
+        }
         let is_frequent = carriers.iter().any(|carrier| {
             let peers = self.ranked(carrier.form);
             let count: u64 = peers.iter().copied().filter(has).map(|peer| peer.count).sum();
             count * FREQUENT >= peers.iter().map(|peer| peer.count).sum()
         });
-        let tally = Tally {
-            confirmed: carriers.iter().map(|carrier| carrier.all.confirmed).sum(),
-            contradicted: carriers.iter().map(|carrier| carrier.all.contradicted).sum(),
-        };
         let usual_doubt = if usual.all.confirmed > 0 {
             usual.all.doubt()
         } else {
@@ -255,12 +269,49 @@ impl<'a> Comparison<'a> {
         is_frequent && tally.confirmed >= MIN_CONFIRMED && tally.doubt() <= usual_doubt + TOLERATED_SHARE
     }
 
+    /// Whether a value has replaced the usual one for good, as a new term or process id does.
+    fn has_replaced(&self, (path, value): Difference<'_>, usual: &Group<'_>) -> bool {
+        let with = |value: Option<&Json>| {
+            let groups = self.groups.iter().filter(|group| group.marks.get(path) == value);
+            Vec::from_iter(groups.flat_map(|group| group.operations.iter().copied()))
+        };
+        let first = with(value).into_iter().min().unwrap_or(0);
+        let (earlier, later): (Vec<_>, Vec<_>) = with(usual.marks.get(path))
+            .into_iter()
+            .partition(|id| *id < first);
+        later.len() <= MAX_OVERLAP.min(earlier.len() / 4)
+    }
+
+    /// Whether a field says that a key is new: it differs between the confirmed first writes of keys and the later ones.
+    fn marks_first_writes(&self, (path, value): Difference<'_>, group: &Group<'_>) -> bool {
+        let peers = self.ranked(group.form);
+        let count = |peer: &Group<'_>| peer.operations.len() as u64;
+        let confirmed = peers
+            .iter()
+            .filter(|peer| peer.form.meaning == Meaning::Done && peer.all.doubt() < 0.3);
+        let mut firsts = confirmed
+            .clone()
+            .filter(|peer| peer.first_writes * 5 >= count(peer) * 3);
+        let later = confirmed.filter(|peer| peer.first_writes == 0);
+        firsts.any(|first| {
+            let mut pairs = later
+                .clone()
+                .map(|later| [first.marks.get(path), later.marks.get(path)]);
+            pairs.any(|pair| pair[0] != pair[1] && pair.contains(&value))
+        })
+    }
+
     /// What makes a group unusual.
     fn differences<'g>(&'g self, group: &'g Group<'a>, is_alternative: bool) -> Vec<Difference<'g>> {
         let usual = self.usual(group.form, is_alternative);
         let Some(usual) = usual.filter(|_| !group.form.is_declared && !group.operations.is_empty()) else {
             return Vec::new();
         };
+        // A success has nothing in common with a "not found".
+        let usual = self
+            .with_value(group)
+            .filter(|_| usual.form.is_error && !group.form.is_error)
+            .unwrap_or(usual);
         let paths = BTreeSet::from_iter(group.marks.keys().chain(usual.marks.keys()));
         let all = paths
             .into_iter()
@@ -291,21 +342,20 @@ impl<'a> Comparison<'a> {
         let is_alternative = *unusual != self.readings()[0];
         let groups = unusual.iter().map(|index| &self.groups[*index]);
         let is_shown = |group: &Group<'_>| group.operations.iter().any(|id| shown.contains(id));
-        let example = groups
-            .clone()
-            .max_by_key(|group| (is_shown(group), group.all.contradicted, group.count));
+        let example = groups.max_by_key(|group| (is_shown(group), group.all.contradicted, group.count));
         let Some((example, usual)) =
             example.and_then(|group| Some((group, self.usual(group.form, is_alternative)?)))
         else {
             return "the responses have unusual forms".to_owned();
         };
-        let others = self
+        let all = self
             .groups
             .iter()
             .enumerate()
-            .filter(|(index, group)| !unusual.contains(index) && group.form.meaning != Meaning::Error);
-        let others = Vec::from_iter(others.map(|(_, group)| group));
-        let conditions = groups.filter_map(|group| {
+            .filter(|(_, group)| group.form.meaning != Meaning::Error);
+        let (rejected, others): (Vec<_>, Vec<_>) = all.partition(|(index, _)| unusual.contains(index));
+        let others = Vec::from_iter(others.into_iter().map(|(_, group)| group));
+        let conditions = rejected.into_iter().filter_map(|(_, group)| {
             suggestion::condition(group, &self.differences(group, is_alternative), &others)
         });
         let line = suggestion::line(self.ok, conditions.collect());

@@ -32,6 +32,21 @@ pub const MASK: &str = "#";
 /// A counterexample quotes at most this many responses.
 const MAX_QUOTES: usize = 4;
 
+/// Whether a value is a flag, or commonly stands for "none". It is always a part of its form.
+pub fn is_default(value: &Json) -> bool {
+    value.is_null()
+        || value.is_boolean()
+        || matches!(value.as_i64(), Some(0 | -1))
+        || matches!(value.as_str(), Some("" | "0" | "-1"))
+}
+
+/// Whether a value is a message, which stays a part of its form however many others there are.
+pub fn is_message(is_whole_body: bool, value: &Json) -> bool {
+    value
+        .as_str()
+        .is_some_and(|text| is_whole_body || text.contains(' '))
+}
+
 /// What a response was taken to mean.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

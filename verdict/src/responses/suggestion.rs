@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value as Json;
 
 use super::comparison::{Difference, Group};
-use super::{DATA, MASK, VARIES};
+use super::{DATA, Form, MASK, VARIES};
 
 /// The expression that reads a field.
 pub(super) fn field(path: &str, name: &str) -> String {
@@ -55,59 +55,78 @@ fn accept_only(path: &str, others: &[&Group<'_>]) -> Option<String> {
     })
 }
 
-/// A condition that rejects a difference, and accepts these groups.
+/// A condition that rejects only one value of a field.
 fn reject((path, value): Difference<'_>, others: &[&Group<'_>]) -> Option<String> {
-    if path.contains(MASK) || others.iter().any(|other| other.marks.get(path) == value) {
-        return None;
-    }
     let Some(value) = value else {
         return path.starts_with("json").then(|| format!("{path} is defined"));
     };
     let subject = if path == "text" { "text|trim" } else { path };
     let by_words = || {
-        let words = value
-            .as_str()?
-            .split(|letter| !is_plain(letter))
-            .map(str::trim)
-            .max_by_key(|words| words.len())?;
+        let parts = value.as_str()?.split(|letter| !is_plain(letter));
+        let words = parts.map(str::trim).max_by_key(|words| words.len())?;
         let is_distinct = others
             .iter()
             .all(|other| !other.form.body.to_string().contains(words));
         is_distinct.then(|| format!("'{words}' not in {path}|string"))
     };
-    accept_only(path, others)
-        .or_else(|| Some(format!("{subject} != {}", literal(value)?)))
+    literal(value)
+        .map(|value| format!("{subject} != {value}"))
         .or_else(by_words)
 }
 
-/// A condition that rejects a group by one of its differences, for all operations if it can.
+/// A condition that rejects a group by one of its differences, and accepts the others. It applies to all responses if it can, or
+/// else to those of the same operation, or of the same status too.
 pub(super) fn condition(
     group: &Group<'_>,
     differences: &[Difference<'_>],
     others: &[&Group<'_>],
 ) -> Option<String> {
-    // A flag or a code is more stable than a message.
-    let mut differences = differences.to_vec();
-    differences.sort_by_cached_key(|(path, value)| {
-        (
-            value.is_none(),
-            *path == "text",
-            value.is_some_and(Json::is_string),
-        )
-    });
-    let find = |others: &[&Group<'_>]| {
-        differences
-            .iter()
-            .find_map(|difference| reject(*difference, others))
-    };
-    let f = &group.form.f;
-    let own = Vec::from_iter(others.iter().copied().filter(|other| other.form.f == *f));
-    // `ok` also applies to `setup`, whose responses are not known here.
-    let is_general =
-        |condition: &String| !condition.ends_with(" is defined") && !condition.starts_with("text|trim");
-    find(others)
-        .filter(is_general)
-        .or_else(|| Some(format!("(operation != '{f}' or {})", find(&own)?)))
+    let Form { f, status, .. } = group.form;
+    let variable = if status.is_number() { "status" } else { "code" };
+    let scopes = [
+        String::new(),
+        format!("operation != '{f}' or "),
+        format!("operation != '{f}' or {variable} != {} or ", literal(status)?),
+    ];
+    let mut candidates = Vec::new();
+    for (depth, scope) in scopes.iter().enumerate() {
+        let is_inside = |other: &&Group<'_>| {
+            (depth < 1 || other.form.f == *f) && (depth < 2 || other.form.status == *status)
+        };
+        let others = Vec::from_iter(others.iter().copied().filter(is_inside));
+        for &(path, value) in differences {
+            // `ok` also applies to `setup`, whose responses are not known here.
+            let needs_scope = value.is_none() || path == "text";
+            if needs_scope && depth == 0
+                || path.contains(MASK)
+                || others.iter().any(|other| other.marks.get(path) == value)
+            {
+                continue;
+            }
+            let general = value
+                .and_then(|_| accept_only(path, &others))
+                .filter(|_| !others.is_empty());
+            // A flag or a code is more stable than a message, and a condition that names the successes covers unseen errors.
+            let rank = (
+                general.is_none() && !matches!(path, "status" | "code"),
+                depth,
+                value.is_none(),
+                value.is_some_and(Json::is_string),
+            );
+            let condition = general.or_else(|| reject((path, value), &others));
+            candidates.extend(condition.map(|condition| {
+                (
+                    rank,
+                    if depth == 0 {
+                        condition
+                    } else {
+                        format!("({scope}{condition})")
+                    },
+                )
+            }));
+        }
+    }
+    candidates.into_iter().min().map(|(_, condition)| condition)
 }
 
 /// The end of the hint, with the line for the system file.

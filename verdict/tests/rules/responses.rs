@@ -62,9 +62,11 @@ fn verdict(steps: &[Step], is_declared: bool) -> Summary {
             _ if value.is_null() => Meaning::Nothing,
             _ => Meaning::Value,
         };
+        let is_error = body["why"] == "absent";
         let form = Form {
             f: (*f).to_owned(),
-            status: 200.into(),
+            status: if is_error { 404 } else { 200 }.into(),
+            is_error,
             body: body.clone(),
             meaning,
             is_declared,
@@ -120,6 +122,26 @@ fn a_violation_that_rests_on_an_unusual_form_is_unknown_unless_the_file_declares
 }
 
 #[test]
+fn an_empty_response_is_unusual_where_a_missing_key_is_an_error() {
+    let mut steps = [rounds(|_| ack()), vec![("read", Value::Null, json!({}))]].concat();
+    steps[0].2 = json!({"why": "absent"});
+    assert_suggests(
+        &steps,
+        r#"ok = "(operation != 'read' or status != 200 or json.fine is defined)""#,
+    );
+}
+
+#[test]
+fn a_timeout_is_unusual_even_if_it_is_frequent_and_mostly_takes_effect() {
+    let timeouts = rounds(|value| if value % 5 < 2 { rejection() } else { ack() });
+    let steps = [
+        timeouts,
+        vec![("write", json!(99), rejection()), ("read", json!(30), found())],
+    ];
+    assert_suggests(&steps.concat(), r#"ok = "json.fine|default(true) == true""#);
+}
+
+#[test]
 fn the_usual_form_need_not_be_the_frequent_one() {
     let mut steps = rounds(|_| ack());
     for value in 100..200 {
@@ -134,11 +156,6 @@ fn the_usual_form_need_not_be_the_frequent_one() {
 
 #[test]
 fn a_violation_among_ordinary_responses_stays_invalid_and_quotes_them() {
-    let from = |node: i64| json!({"fine": true, "node": node});
-    let at_second_node = [
-        rounds(|value| from(value / 17 + 1)),
-        vec![("write", json!(99), from(2)), ("read", json!(30), found())],
-    ];
     let after_rejection = [
         with_lost_write(rejection()),
         vec![("write", json!(98), ack()), ("read", json!(30), found())],
@@ -146,12 +163,14 @@ fn a_violation_among_ordinary_responses_stays_invalid_and_quotes_them() {
     // An absent key has its own form, but an empty value has that of any other value.
     let mut emptied = [rounds(|_| ack()), vec![("read", Value::Null, found())]].concat();
     emptied[0].2 = json!({"why": "absent"});
-    for steps in [
-        with_lost_write(ack()),
-        at_second_node.concat(),
-        after_rejection.concat(),
-        emptied,
-    ] {
+    // A restart loses all data, and begins a new term.
+    let in_term = |term: i64, (f, value, mut body): Step| {
+        body["term"] = term.into();
+        (f, value, body)
+    };
+    let mut wiped = Vec::from_iter(rounds(|_| ack()).into_iter().map(|step| in_term(1, step)));
+    wiped.push(in_term(2, ("read", Value::Null, found())));
+    for steps in [wiped, with_lost_write(ack()), after_rejection.concat(), emptied] {
         let summary = verdict(&steps, false);
         assert_eq!(summary.outcome, RunOutcome::Invalid);
         let story = summary.findings[0].witnesses[0].story.join("\n");

@@ -160,6 +160,6 @@ pub(super) fn is_error_text(text: &str) -> bool {
     let text = simplify(&abbreviate(text, super::MAX_QUOTED_CHARS));
     WORDS_OF_ERRORS
         .iter()
-        .chain(&["busy"])
+        .chain(&["busy", "moved"])
         .any(|word| text.contains(word))
 }

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::{LazyLock, Mutex, PoisonError};
 
 use perjury_system_file::Expression;
-use perjury_verdict::responses::{DATA, Form, MASK, Meaning, VARIES};
+use perjury_verdict::responses::{DATA, Form, MASK, Meaning, VARIES, is_default, is_message};
 use regex::Regex;
 use serde_json::{Map, Value as Json};
 
@@ -28,8 +28,11 @@ const MAX_FORMS: usize = 500;
 const MAX_NUMBERS: usize = 3;
 const MAX_STRINGS: usize = 8;
 
-/// Larger numbers are IDs or times.
-const MAX_CODE: i64 = 999_999;
+/// It keeps this many messages in any case.
+const MAX_MESSAGES: usize = 24;
+
+/// A word in capitals up to this length is a code, even if it has digits.
+const MAX_CODE_CHARS: usize = 16;
 
 /// How much of a string is searched for credentials, one of which may begin in the part that is kept.
 const MAX_REDACTED_BYTES: usize = 4096;
@@ -65,7 +68,7 @@ impl Values {
             return VARIES.into();
         };
         *count += 1;
-        if self.has_more && *count * 5 < self.total {
+        if self.has_more && limit != MAX_MESSAGES && *count * 5 < self.total {
             VARIES.into()
         } else {
             value
@@ -107,9 +110,7 @@ impl Forms {
             // A bare value is data, but words in its place may be a rejection.
             _ => match outliner.mask(&reply.text) {
                 text if is_data
-                    && (reply.messages.is_some()
-                        || !text.contains(char::is_alphabetic)
-                        || normalize(text.as_str().into()).is_null()) =>
+                    && (!text.contains(char::is_alphabetic) || normalize(text.as_str().into()).is_null()) =>
                 {
                     DATA.into()
                 }
@@ -213,8 +214,8 @@ fn changes(value: &Json, depth: usize) -> Vec<Json> {
     };
     match value {
         _ if depth > MAX_DEPTH => Vec::new(),
-        Json::Bool(flag) => vec![(!flag).into()],
-        Json::Number(_) => vec![0.into(), (MAX_CODE + 1).into()],
+        Json::Bool(flag) => vec![(!flag).into(), "?".into()],
+        Json::Number(_) => vec![0.into(), i32::MAX.into()],
         Json::Object(fields) if !fields.is_empty() => {
             let fields = fields.iter().take(MAX_FIELDS);
             fields
@@ -272,7 +273,7 @@ impl Outliner<'_> {
                 .take(1)
                 .map(|first| self.outline(first, path))
                 .collect(),
-            Json::String(text) if text.parse::<i64>().is_err() => {
+            Json::String(text) if text.parse::<i64>().is_err() || self.secrets.occur_in(text) => {
                 let text = self.mask(text);
                 self.keep(text.into(), path)
             }
@@ -288,6 +289,13 @@ impl Outliner<'_> {
         });
         let end = (0..=MAX_REDACTED_BYTES.min(text.len())).rfind(|end| text.is_char_boundary(*end));
         let mut text = self.secrets.redact(&text[..end.unwrap_or(0)]);
+        let is_code = text.starts_with(char::is_uppercase)
+            && text
+                .bytes()
+                .all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'));
+        if is_code && text.len() <= MAX_CODE_CHARS {
+            return text;
+        }
         if self.key.len() > 1 {
             text = text.replace(self.key, MASK);
         }
@@ -298,8 +306,9 @@ impl Outliner<'_> {
     fn keep(&mut self, value: Json, path: &[&str]) -> Json {
         let number = value.as_i64().or_else(|| value.as_str()?.parse().ok());
         let limit = match number {
-            _ if value.is_null() || value.is_boolean() || value == "" || number == Some(0) => return value,
-            Some(number) if (-MAX_CODE..=MAX_CODE).contains(&number) => MAX_NUMBERS,
+            _ if is_default(&value) => return value,
+            Some(_) => MAX_NUMBERS,
+            None if is_message(path.is_empty(), &value) => MAX_MESSAGES,
             None if value.is_string() => MAX_STRINGS,
             _ => return VARIES.into(),
         };

@@ -330,7 +330,7 @@ fn a_versioned_cas_retries_only_conflicts() {
         };
         run(FILE, request, replies.iter().map(reply).collect())
     };
-    assert!(cas(&[(200, 1), (412, 0), (200, 1), (200, 0)]).ok);
+    assert!(cas(&[(200, 1), (412, 0), (200, 1), (200, 1)]).ok);
     assert_eq!(
         cas(&[(200, 1), (504, 0), (200, 2)]).fail.as_deref(),
         Some("said: 504 0")

@@ -35,7 +35,14 @@ impl Login {
     }
 
     /// Returns whether it is time for a new login.
-    fn on_response(&mut self, node: Node, response: &Response) -> bool {
+    fn on_response(&mut self, node: Node, f: &str, response: &Response) -> bool {
+        // An empty result may be a rejection too.
+        if response.ok
+            && response.value.is_null()
+            && matches!(f, "read" | "members" | "dequeue" | "poll" | "watch")
+        {
+            return false;
+        }
         if response.ok || response.fail.as_deref() == Some(PRECONDITION) {
             self.unproven.remove(&node);
             self.rejecting.remove(&node);
@@ -59,10 +66,10 @@ impl Login {
 
 impl ExternalCluster {
     /// Notes a node's response to a client. If it calls for a new login, sends `renew_login` and returns the id of that query.
-    pub(super) fn check_login(&mut self, node: Node, response: &Response) -> Option<u64> {
+    pub(super) fn check_login(&mut self, node: Node, f: &str, response: &Response) -> Option<u64> {
         let clients = &self.system_file.clients;
         if clients.from_setup.is_empty()
-            || !self.login.on_response(node, response)
+            || !self.login.on_response(node, f, response)
             || self.queries.is_open(QueryPurpose::Login)
         {
             return None;

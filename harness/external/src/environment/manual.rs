@@ -71,7 +71,7 @@ impl ExternalCluster {
         limit: Duration,
     ) -> Result<Response, StartError> {
         let response = self.send_operation_once(node, (f, key), arguments.clone(), delivery, limit)?;
-        if let Some(id) = self.check_login(self.layout.client_node(&self.system_file, node), &response) {
+        if let Some(id) = self.check_login(self.layout.client_node(&self.system_file, node), f, &response) {
             let login = self.wait_for(id)?;
             let is_denied = response.details.as_ref().is_some_and(|details| details.is_denied);
             if self.on_login(&login) && is_denied {

@@ -104,7 +104,7 @@ impl ExternalCluster {
         };
         let (call, is_ok) = (inbox.take_pending(response.id), response.ok);
         if let Some((call, node)) = call.as_ref().zip(self.calls.recipient(response.id)) {
-            self.check_login(node, &response);
+            self.check_login(node, call.f.name(), &response);
             if &*call.key == PROBE_KEY {
                 self.drivers.forms.count_probe(&response);
             }

@@ -233,6 +233,7 @@ impl Case {
         );
         fs::write(path.join("kv.proto"), self.proto())?;
         let test = |more: &str| {
+            fs::write(path.join(OUTPUT), "")?;
             fs::write(path.join("store.toml"), self.system_file(&program) + more)?;
             run_line(
                 path,
