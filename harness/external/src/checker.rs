@@ -56,7 +56,7 @@ pub fn validate(system_file: &SystemFile, workload: &str) -> Result<(), String> 
         return Ok(());
     };
     match &command_of(system_file, table, "")?[0] {
-        program if installed::has_program(&system_file, program) => Ok(()),
+        program if installed::has_program(system_file, program) => Ok(()),
         program => Err(system_file
             .problem_at(
                 Some(table.check.line),

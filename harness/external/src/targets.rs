@@ -244,7 +244,7 @@ pub fn obstacle(system_file: &SystemFile, nodes: u16, sort: FaultSort) -> Option
             }
             (0..most).find_map(|release| {
                 Some(
-                    installed::missing_in_release(&system_file, release)
+                    installed::missing_in_release(system_file, release)
                         .first()?
                         .to_string(),
                 )
@@ -332,6 +332,6 @@ pub fn validate_programs(system_file: &SystemFile, plan: &Plan) -> Result<()> {
     let mut lines = faults
         .flat_map(FaultTable::lines)
         .chain(membership.flat_map(MembershipTable::lines));
-    let problem = lines.find_map(|line| installed::missing_in_script(&system_file, line));
+    let problem = lines.find_map(|line| installed::missing_in_script(system_file, line));
     problem.map_or(Ok(()), |problem| Err(Error::usage(problem)))
 }

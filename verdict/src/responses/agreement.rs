@@ -135,15 +135,19 @@ impl KeyFacts<'_> {
     }
 
     fn shows_delete(&self, delete: &Operation) -> Option<bool> {
-        let next = self
-            .all_reads
-            .partition_point(|(read, _)| read.invoked.index < delete.returned());
-        let (_, found) = self.all_reads.get(next)?;
-        let is_older = self
-            .writes
-            .get(found)
-            .is_some_and(|at| *at < delete.invoked.index);
-        (is_empty(found) || is_older).then_some(!is_older)
+        let next = |reads: &[(&Operation, &Value)]| {
+            reads.partition_point(|(read, _)| read.invoked.index < delete.returned())
+        };
+        // An empty read may be a rejection, so an older value after it still counts.
+        let written = self
+            .reads
+            .get(next(&self.reads))
+            .and_then(|(_, found)| self.writes.get(found));
+        if written.is_some_and(|at| *at < delete.invoked.index) {
+            return Some(false);
+        }
+        let (_, found) = self.all_reads.get(next(&self.all_reads))?;
+        is_empty(found).then_some(true)
     }
 
     fn allows_read(&self, read: &Operation, value: &Value) -> Option<bool> {

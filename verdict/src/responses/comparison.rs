@@ -203,12 +203,13 @@ impl<'a> Comparison<'a> {
         groups
     }
 
-    /// The usual group for a form. If nothing confirms the first, the alternative is the second.
+    /// The usual group for a form. If the history favours neither of the first two, the alternative is the second.
     fn usual(&self, form: &Form, is_alternative: bool) -> Option<&Group<'a>> {
         match self.ranked(form)[..] {
             [first, second, ..]
                 if is_alternative
                     && first.all.confirmed == 0
+                    && second.all.contradicted <= second.all.confirmed.max(first.all.contradicted)
                     && second.count * 2 * FREQUENT >= first.count =>
             {
                 Some(second)
@@ -304,7 +305,7 @@ impl<'a> Comparison<'a> {
     /// What makes a group unusual.
     fn differences<'g>(&'g self, group: &'g Group<'a>, is_alternative: bool) -> Vec<Difference<'g>> {
         let usual = self.usual(group.form, is_alternative);
-        let Some(usual) = usual.filter(|_| !group.form.is_declared && !group.operations.is_empty()) else {
+        let Some(usual) = usual.filter(|_| !group.form.is_declared) else {
             return Vec::new();
         };
         // A success has nothing in common with a "not found".

@@ -103,7 +103,7 @@ pub fn maintenance_faults(system_file: &SystemFile) -> Vec<&str> {
             && system_file.hunt.skip.iter().all(|name| **name != *table.name)
             && table
                 .lines()
-                .all(|line| installed::missing_in_script(&system_file, line).is_none())
+                .all(|line| installed::missing_in_script(system_file, line).is_none())
     };
     let tables = system_file.faults.iter().filter(can_run);
     tables.map(|table| &*table.name).collect()

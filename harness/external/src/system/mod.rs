@@ -503,7 +503,7 @@ fn describe_roles(system_file: &SystemFile) -> String {
 /// Rejects what this system or machine cannot do.
 fn reject_impossible(spec: &TestSpec, system_file: &SystemFile, names_network: bool) -> Result<()> {
     let system = spec.target.name();
-    let problem = if let Some(missing) = installed::missing_programs(&system_file).first() {
+    let problem = if let Some(missing) = installed::missing_programs(system_file).first() {
         missing.to_string()
     } else if spec.nodes.is_some_and(|nodes| nodes > MAX_NODES) {
         format!("--nodes is at most {MAX_NODES} for an external system")
