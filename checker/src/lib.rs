@@ -173,6 +173,8 @@ mod check;
 pub mod commitment;
 pub mod convergence;
 pub mod counter;
+#[doc(hidden)]
+pub mod ddmin;
 pub mod detection;
 mod dispatch;
 #[doc(hidden)]

@@ -1,10 +1,13 @@
 //! Checks sequential consistency per key: reads may be stale, but never go backwards for a client.
 
+use std::ops::ControlFlow::{Break, Continue};
+
 use rustc_hash::FxHashSet;
 
 use super::MAX_WITNESSES;
 use super::keys::{group_by_key, is_read};
 use crate::budget::Budget;
+use crate::ddmin;
 use crate::history::{History, Key, Operation, Value};
 use crate::levels::{self, KeyVerdict};
 use crate::linearizability::Options;
@@ -73,31 +76,22 @@ fn build_witness(
     budget: &Budget,
 ) -> Witness {
     let mut effort = 0;
-    let mut size = core.len().div_ceil(2);
-    loop {
-        let mut start = 0;
-        while start < core.len() && effort < MAX_EFFORT {
-            if budget.expired() {
-                effort = MAX_EFFORT;
-                break;
-            }
-            let end = (start + size).min(core.len());
-            let fewer = without_unsourced_reads([&core[..start], &core[end..]].concat());
-            effort += core.len();
-            match fails(&fewer) {
-                Some(reason) => (core, why) = (fewer, reason),
-                None => start = end,
-            }
+    let mut len = core.len();
+    let stop = ddmin::reduce(&mut core, |rest| {
+        if effort >= MAX_EFFORT || budget.expired() {
+            return Break(());
         }
-        if size <= 1 {
-            break;
-        }
-        size = size.div_ceil(2);
-    }
+        effort += len;
+        let rest = without_unsourced_reads(rest);
+        Continue(fails(&rest).map(|reason| {
+            (len, why) = (rest.len(), reason);
+            rest
+        }))
+    });
     let reads = core.iter().copied().filter(|operation| is_read(operation));
     let culprit = reads.max_by_key(|read| read.returned());
     let mut story = words::describe_operations(core.iter().copied());
-    if effort >= MAX_EFFORT {
+    if stop.is_some() {
         story.push("This counterexample may not be minimal: shrinking stopped at its limit.".to_owned());
     }
     let (culprit, conclusion) = match culprit.and_then(|read| find_regression(read, &core)) {

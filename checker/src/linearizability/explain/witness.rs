@@ -6,7 +6,10 @@
 //! history is also legal for this weaker history, so if the kernel has no legal order, neither has the history. A kernel is
 //! minimal if weakening any one of its operations makes an order possible.
 
+use std::ops::ControlFlow::{Break, Continue};
+
 use crate::budget::Budget;
+use crate::ddmin;
 use crate::linearizability::Method;
 use crate::linearizability::decide::Decide;
 use crate::linearizability::methods::race::Rules;
@@ -188,29 +191,19 @@ impl<S: Decide> Minimiser<'_, S> {
 
     /// Weakens operations, many at a time and then one by one, as long as the rest is illegal.
     fn weaken_operations(&mut self, kernel: &mut Vec<usize>) {
-        let mut chunk = kernel.len() / 2;
-        while chunk >= 1 {
-            let mut start = 0;
-            let mut reduced = false;
-            while start < kernel.len() {
-                let end = (start + chunk).min(kernel.len());
-                let rest: Vec<usize> = kernel[..start].iter().chain(&kernel[end..]).copied().collect();
-                if !rest.is_empty() && self.is_illegal(&rest) {
-                    *kernel = rest;
-                    reduced = true;
-                } else {
-                    start = end;
-                }
-            }
-            if chunk > 1 || !reduced {
-                chunk /= 2;
-            }
-        }
+        ddmin::reduce(kernel, |rest| match self.is_illegal(&rest) {
+            false if self.gave_up && self.is_spent() => Break(()),
+            is_illegal => Continue(is_illegal.then_some(rest)),
+        });
+    }
+
+    fn is_spent(&self) -> bool {
+        self.states > MAX_TOTAL_STATES || self.budget.expired()
     }
 
     /// Whether the kernel has no legal order when all other operations are optional. False if undecided.
     fn is_illegal(&mut self, kernel: &[usize]) -> bool {
-        if self.states > MAX_TOTAL_STATES || self.budget.expired() {
+        if self.is_spent() {
             self.gave_up = true;
             return false;
         }

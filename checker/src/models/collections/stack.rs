@@ -16,10 +16,12 @@
 //! is O(n log n).
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow::{Break, Continue};
 
 use super::BudgetSpent;
 use super::elements::{Conflict, Element};
 use crate::budget::Budget;
+use crate::ddmin;
 
 /// The number of values eliminated between deadline checks.
 const DEADLINE_CHECK_INTERVAL: usize = 4096;
@@ -31,27 +33,14 @@ pub(super) fn find_conflict(elements: &[Element], budget: &Budget) -> Result<Opt
     let Some(mut crossed) = Peeling::new(elements).run(Some(budget))? else {
         return Ok(None);
     };
-    // Delta debugging: drop ever smaller chunks while the rest still conflicts.
     let mut work = 0;
-    let mut chunk = crossed.len() / 2;
-    while chunk >= 1 && work < MAX_SHRINK_WORK {
-        let (mut start, mut reduced) = (0, false);
-        while start < crossed.len() && work < MAX_SHRINK_WORK {
-            let end = (start + chunk).min(crossed.len());
-            let rest = [&crossed[..start], &crossed[end..]].concat();
-            work += rest.len();
-            match Peeling::new(&rest).run(None)? {
-                Some(smaller) => {
-                    (crossed, reduced) = (smaller, true);
-                    start = start.min(crossed.len());
-                }
-                None => start = end,
-            }
+    ddmin::reduce(&mut crossed, |rest| {
+        work += rest.len();
+        match Peeling::new(&rest).run(None) {
+            Ok(smaller) if work <= MAX_SHRINK_WORK => Continue(smaller),
+            _ => Break(()),
         }
-        if chunk > 1 || !reduced {
-            chunk = (chunk / 2).min(crossed.len());
-        }
-    }
+    });
     Ok(Some(Conflict::Crossed(crossed)))
 }
 

@@ -5,7 +5,6 @@
 //! in time.
 
 mod coarse;
-pub(crate) mod ddmin;
 mod scripted;
 
 use perjury_nemesis::{ClockFault, Fault};

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use perjury_checker::ddmin::ddmin;
 use perjury_nemesis::{Fault, Node, Plan, PlanStep, ResolvedFault, StepKind, Target};
 use perjury_runner::{Phase, ScriptedOperation};
 use perjury_workloads::Call;
 
 use super::Shrinker;
-use super::ddmin::ddmin;
 use crate::run::{Outcome, RunOptions};
 use crate::script::{Delivery, OperatorRequest, Script, ScriptedFault, TimerFiring};
 use crate::setup::Setup;
