@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use super::processes;
+use super::{maps, processes};
 
 /// The interpreters that have buffers of their own, each with the environment variable that turns them off, if there is one.
 const INTERPRETERS: [(&str, Option<&str>); 4] = [
@@ -104,7 +104,7 @@ impl Unflushed {
             File::open(process.join("mem"))?,
             fs::read_link(process.join("exe"))?,
         );
-        let maps = String::from_utf8_lossy(&fs::read(process.join("maps"))?).into_owned();
+        let maps = maps::read(process)?;
         // It is still being loaded.
         if maps.contains("/ld-linux") && !has_libc(&maps) {
             return Ok(true);
@@ -160,22 +160,10 @@ fn has_libc(maps: &str) -> bool {
 /// The initialized variables of the C library, or of the program if it is linked statically.
 fn data_segments(maps: &str, program: &str, memory: &File) -> io::Result<Vec<Vec<u8>>> {
     let is_static = !has_libc(maps);
-    let range = |line: &str| {
-        let (start, end) = line.split_once(" rw-p ")?.0.split_once('-')?;
-        u64::from_str_radix(start, 16)
-            .ok()
-            .zip(u64::from_str_radix(end, 16).ok())
-    };
-    maps.lines()
-        .filter(|line| {
-            if is_static {
-                line.ends_with(program)
-            } else {
-                has_libc(line)
-            }
-        })
-        .filter_map(range)
-        .map(|(start, end)| read_memory(memory, start, end))
+    maps::regions(maps)
+        .filter(|region| region.permissions == "rw-p")
+        .filter(|region| has_libc(region.path) || is_static && region.path == program)
+        .map(|region| read_memory(memory, region.addresses.start, region.addresses.end))
         .collect()
 }
 

@@ -24,6 +24,7 @@ pub mod guard;
 pub mod interfaces;
 pub mod launch;
 mod listeners;
+pub mod maps;
 #[cfg(target_os = "linux")]
 pub mod namespaces;
 pub mod processes;

@@ -9,7 +9,7 @@ mod code;
 mod threads;
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use object::{Object as _, ObjectSymbol as _};
 
-use super::{processes, spawn};
+use super::{maps, processes, spawn};
 use crate::subprocess;
 use threads::StoppedThreads;
 pub(super) use threads::resume_late;
@@ -70,11 +70,9 @@ impl Vdso {
 
 /// The address range of a process's vDSO; `None` if the process has exited.
 fn find_vdso(process: u32) -> io::Result<Option<Range<u64>>> {
-    let maps = fs::read_to_string(format!("/proc/{process}/maps"))?;
-    let line = maps.lines().find(|line| line.ends_with("[vdso]"));
-    let range = line.and_then(|line| line.split(' ').next()?.split_once('-'));
-    let number = |text| u64::from_str_radix(text, 16).ok();
-    Ok(range.and_then(|(start, end)| Some(number(start)?..number(end)?)))
+    let maps = maps::read(format!("/proc/{process}"))?;
+    let vdso = maps::regions(&maps).find(|region| region.path == "[vdso]");
+    Ok(vdso.map(|region| region.addresses))
 }
 
 /// A process that was patched so that its wall clock can be skewed.

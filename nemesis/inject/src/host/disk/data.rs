@@ -16,7 +16,7 @@ use super::journal::PendingData;
 use super::recording::Writer;
 use super::{Disk, lock};
 use crate::host::failpoints::{Action, Operation as Call};
-use crate::host::processes;
+use crate::host::{maps, processes};
 
 /// A thread's use of an open file.
 #[derive(Clone, Copy, Debug)]
@@ -215,13 +215,6 @@ pub(super) fn is_mapped(inodes: &[u64]) -> io::Result<bool> {
 
 /// `process` is a directory in `/proc`.
 fn has_mapping(process: &Path, inodes: &[u64]) -> bool {
-    let maps = std::fs::read(process.join("maps")).unwrap_or_default();
-    String::from_utf8_lossy(&maps).lines().any(|line| {
-        let mut fields = line.split(' ');
-        fields.nth(1).is_some_and(|mode| mode.ends_with('s'))
-            && fields
-                .nth(2)
-                .and_then(|inode| inode.parse().ok())
-                .is_some_and(|inode| inodes.contains(&inode))
-    })
+    let maps = maps::read(process).unwrap_or_default();
+    maps::regions(&maps).any(|region| region.permissions.ends_with('s') && inodes.contains(&region.inode))
 }

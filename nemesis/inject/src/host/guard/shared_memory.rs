@@ -13,7 +13,7 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use crate::host::processes;
+use crate::host::{maps, processes};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -166,10 +166,8 @@ fn mapped_files(processes: impl Iterator<Item = u32>) -> BTreeSet<PathBuf> {
             )
         });
         let maps = String::from_utf8_lossy(maps.as_deref().unwrap_or_default());
-        files.extend(
-            maps.lines()
-                .filter_map(|line| Some(PathBuf::from(&line[line.find(" /dev/shm/")? + 1..]))),
-        );
+        let paths = maps::regions(&maps).map(|region| PathBuf::from(region.path));
+        files.extend(paths.filter(|path| path.starts_with("/dev/shm")));
     }
     files
 }

@@ -17,6 +17,7 @@ use std::path::Path;
 use super::image::{Function, Image, VERIFIED_BYTES};
 use super::{TRAP, runtimes};
 use crate::host::failpoints::Point;
+use crate::host::maps::Region;
 use crate::host::processes::live_thread;
 
 /// The index of an image, and that of a function in it.
@@ -43,7 +44,7 @@ pub(super) struct Breakpoints {
     processes: HashMap<i32, Process>,
     images: Vec<Image>,
     /// By inode and path; `None` for a file without candidates.
-    image_ids: HashMap<(String, String), Option<usize>>,
+    image_ids: HashMap<(u64, String), Option<usize>>,
     /// The functions that were ever hit.
     points: HashMap<FunctionId, Option<Point>>,
     /// Those that were hit since their breakpoints were last set.
@@ -117,18 +118,18 @@ impl Breakpoints {
         process.mappings = mappings;
     }
 
-    /// Parses `START-END PERMISSIONS OFFSET DEVICE INODE PATH`, and reads the file if it is new.
+    /// Parses a line of the maps, and reads the file if it is new.
     fn parse_mapping(&mut self, process: i32, line: &[u8]) -> Option<Mapping> {
-        let fields: Vec<&str> = std::str::from_utf8(line).ok()?.splitn(6, ' ').collect();
-        let [range, _, offset, _, inode, path] = fields[..] else {
-            return None;
-        };
-        let key = (inode.to_owned(), path.trim_start().to_owned());
+        let region = Region::parse(std::str::from_utf8(line).ok()?)?;
+        let key = (region.inode, region.path.to_owned());
         let image = match self.image_ids.get(&key) {
             Some(known) => *known,
             // It may have got breakpoints before it was deleted. Inodes are reused, so the latest image counts.
-            None if path.ends_with(" (deleted)") => {
-                let same_inode = self.image_ids.iter().filter(|((known, _), _)| known == inode);
+            None if region.path.ends_with(" (deleted)") => {
+                let same_inode = self
+                    .image_ids
+                    .iter()
+                    .filter(|((known, _), _)| *known == region.inode);
                 same_inode.filter_map(|(_, image)| *image).max()
             }
             None => {
@@ -138,10 +139,9 @@ impl Breakpoints {
                 *self.image_ids.entry(key).or_insert(id)
             }
         }?;
-        let (number, (start, end)) = (|text| u64::from_str_radix(text, 16).ok(), range.split_once('-')?);
         Some(Mapping {
-            addresses: number(start)?..number(end)?,
-            offset: number(offset)?,
+            addresses: region.addresses,
+            offset: region.offset,
             image,
         })
     }
