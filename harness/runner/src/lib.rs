@@ -28,11 +28,14 @@ mod finished;
 mod fresh_keys;
 pub mod leadership;
 mod options;
+mod pacing;
+mod phase_clock;
 mod probes;
 mod quiet;
 mod rate_limiter;
 mod record;
 mod runner;
+mod script;
 mod series;
 pub mod step;
 mod timers;
@@ -48,7 +51,8 @@ pub use perjury_verdict::{
     ObservedFailover, Outage, Recovery, RecoveryEvidence, Summary, exit,
 };
 pub use probes::PROBE_KEY;
-pub use runner::{Resume, Runner, ScriptedOperation};
+pub use runner::{Resume, Runner};
+pub use script::ScriptedOperation;
 pub use step::{
     Action, Answer, Attempt, ClusterView, DRIVER_TIMEOUT, FaultEffect, FaultRecord, Input, Notice, Phase,
     Receipt,

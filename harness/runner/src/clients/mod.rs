@@ -11,6 +11,8 @@
 //! hide a store that rejects a write and applies it anyway. When the presumed leader rejects a write, some clients do not
 //! retry: they record `fail`, and that write must never be read.
 
+mod pool;
+
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -24,6 +26,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::options::Options;
 use crate::record::OperationResult;
 use crate::step::Answer;
+pub(crate) use pool::ClientPool;
 
 /// The first backoff after an attempt that definitely failed. It grows exponentially, with jitter, and scales with
 /// request timeouts above one second.

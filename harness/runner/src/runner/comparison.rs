@@ -145,7 +145,7 @@ impl Runner {
             next_ns: self.now_ns,
             series,
         });
-        self.stalled_ns = 0;
+        self.clock.stalled_ns = 0;
         self.compare(out);
     }
 
@@ -166,13 +166,13 @@ impl Runner {
             let is_ready = series
                 .due_ns
                 .is_some_and(|due_ns| due_ns.max(comparison.next_ns) <= self.now_ns);
-            let Some(&client) = self.idle.front().filter(|_| is_ready) else {
+            let Some(&client) = self.clients.idle.front().filter(|_| is_ready) else {
                 return true;
             };
             let Some(call) = self.choose_call(client, series) else {
                 return false;
             };
-            self.idle.pop_front();
+            self.clients.idle.pop_front();
             (series.due_ns, series.client) = (None, client);
             comparison.next_ns = self.now_ns + self.pause_after(series);
             self.timers.set(comparison.next_ns, Timer::Final);
@@ -206,7 +206,7 @@ impl Runner {
         let mut call = self.with_writable_key(call);
         // The workload does not learn the results, so it drifts towards requests that the store may never have served.
         let f = if series.f == "delete" { "write" } else { &series.f };
-        let known = self.baseline.written_key(f, self.next_attempt);
+        let known = self.baseline.written_key(f, self.clients.attempts);
         let known = known.filter(|_| REPEATABLE.contains(&f) && !self.has_own_operations());
         if let Some(key) = series.search.as_ref().map(|(key, _)| key.clone()).or(known) {
             call.key = key;

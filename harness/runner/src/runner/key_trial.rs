@@ -49,7 +49,7 @@ impl Runner {
         } else if self.now_ns < trial.due_ns {
             self.timers.set(trial.due_ns, Timer::Final);
         } else if let Some(call) = trial.next_call(self.now_ns, || self.ordinary_write()) {
-            let (id, timeout_ms) = (self.next_attempt_id(0), self.options.request_timeout_ms);
+            let (id, timeout_ms) = (self.clients.next_attempt_id(0), self.options.request_timeout_ms);
             trial.attempt = Some((id, self.now_ns..self.now_ns + timeout_ms * MS));
             out.push(Action::Send(Attempt {
                 id,

@@ -2,18 +2,15 @@
 
 mod comparison;
 mod exchanges;
-mod final_marks;
 mod finish;
 mod key_trial;
 mod operations;
-mod pacing;
 mod phase;
 mod recovery;
 mod restart;
 mod resume;
-mod script;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::fmt;
 
 use perjury_nemesis::{Node, Plan};
@@ -23,7 +20,7 @@ use perjury_workloads::{Gap, GapKind, Workload};
 
 use crate::baseline::Baseline;
 use crate::checkpoint::CallLog;
-use crate::clients::{Client, Purpose};
+use crate::clients::{ClientPool, Purpose};
 use crate::coverage::CoverageCounter;
 use crate::failover::FailoverWatch;
 use crate::faults::{FaultContext, FaultSchedule, HealResult};
@@ -32,26 +29,24 @@ use crate::fresh_keys::FreshKeys;
 use crate::fresh_keys::trial::Trial;
 use crate::leadership::Leadership;
 use crate::options::{MS, Options, OptionsError};
+use crate::pacing::{Pacing, PlanContext};
+use crate::phase_clock::PhaseClock;
 use crate::probes::Probes;
 use crate::rate_limiter::RateLimiter;
 use crate::record::HistoryRecorder;
+use crate::script::{Script, ScriptedOperation};
 use crate::step::{Action, Answer, ClusterView, DRIVER_TIMEOUT, Input, Notice, Phase, Receipt};
 use crate::timers::{Timer, Timers};
 use comparison::Comparison;
-use pacing::Pacing;
 use recovery::WriteCheck;
 use restart::Restart;
 pub use resume::Resume;
-pub use script::ScriptedOperation;
 
 /// Pause before a heal that failed is tried again.
 const HEAL_PAUSE_NS: u64 = 250 * MS;
 
 /// While an external system recovers, the runner wakes at least this often, so that it notices when it did not run.
 const HEARTBEAT_NS: u64 = 250 * MS;
-
-/// A wake-up that is this late extends the current deadline.
-const STALL_NS: u64 = 500 * MS;
 
 /// A test as a deterministic state machine: the same inputs at the same times give the same actions.
 ///
@@ -60,22 +55,18 @@ const STALL_NS: u64 = 500 * MS;
 pub struct Runner {
     pub(crate) options: Options,
     pub(crate) workload: Box<dyn Workload>,
-    pub(crate) retries: bool,
     pub(crate) now_ns: u64,
     pub(crate) phase: Phase,
     pub(crate) started: bool,
-    /// When the current phase began, or the current step of a resumed run.
-    began_ns: u64,
+    clock: PhaseClock,
     /// Whether the main phase ends before its time.
     pub(crate) stopping: bool,
-    /// How many of them are crashes after which the node was restarted.
+    /// How many of the failures are crashes after which the node was restarted.
     restarts: usize,
     /// Coverage gaps that cannot be derived from the counts.
     pub(crate) gaps: Vec<Gap>,
-    pub(crate) clients: Vec<Client>,
-    pub(crate) idle: VecDeque<usize>,
-    /// The remaining operations of the script, if there is one.
-    pub(crate) scripted: Option<VecDeque<ScriptedOperation>>,
+    pub(crate) clients: ClientPool,
+    script: Option<Script>,
     pub(crate) probes: Probes,
     /// The nodes of an external system that are not ready, each with the reason.
     pub(crate) unready: BTreeMap<Node, String>,
@@ -83,8 +74,6 @@ pub struct Runner {
     /// What the run has observed so far.
     pub(crate) seen: Observations,
     pub(crate) baseline: Baseline,
-    /// The time in this phase for which the control node did not run.
-    pub(crate) stalled_ns: u64,
     pub(crate) is_heal_incomplete: bool,
     pub(crate) write_check: Option<WriteCheck>,
     comparison: Option<Comparison>,
@@ -105,9 +94,7 @@ pub struct Runner {
     call_log: Option<CallLog>,
     /// Only for a resumed run.
     restart: Option<Restart>,
-    next_attempt: u64,
     leadership: Leadership,
-    wake_ns: Option<u64>,
 }
 
 impl fmt::Debug for Runner {
@@ -129,7 +116,6 @@ impl Runner {
         options.validate(&plan)?;
         let external = options.external.as_ref();
         let stays = workload.pins_clients() || external.is_some_and(|external| external.pins_clients);
-        let client = |number| Client::new(number, &options, stays);
         let watch = if options.stop_on_violation {
             workload.online_checker()
         } else {
@@ -138,24 +124,21 @@ impl Runner {
         let has_prefix_durability = external.is_some_and(|one| one.has_prefix_durability);
         let recorder = HistoryRecorder::new(options.nodes, watch, has_prefix_durability);
         Ok(Runner {
-            retries: workload.retries_unknown() && !options.once,
+            clients: ClientPool::new(&options, stays, workload.retries_unknown() && !options.once),
             workload,
             now_ns: 0,
             phase: Phase::Start,
             started: false,
-            began_ns: 0,
+            clock: PhaseClock::default(),
             stopping: false,
             restarts: 0,
             gaps: Vec::new(),
-            clients: (0..options.concurrency).map(client).collect(),
-            idle: (0..options.concurrency).collect(),
-            scripted: None,
+            script: None,
             probes: Probes::new(options.nodes, options.silence()),
             unready: BTreeMap::new(),
             is_start_held: false,
             seen: Observations::default(),
             baseline: Baseline::default(),
-            stalled_ns: 0,
             is_heal_incomplete: false,
             write_check: None,
             comparison: None,
@@ -177,11 +160,19 @@ impl Runner {
                 ..CallLog::default()
             }),
             restart: None,
-            next_attempt: 0,
             leadership: Leadership::default(),
-            wake_ns: None,
             options,
         })
+    }
+
+    /// Runs only these operations; the workload generates none, and only checks the history. The main phase begins
+    /// immediately, without waiting for the cluster to become available.
+    ///
+    /// # Errors
+    /// If an operation names a client or node that does not exist.
+    pub fn with_operations(mut self, operations: &[ScriptedOperation]) -> Result<Self, OptionsError> {
+        self.script = Some(Script::new(operations, &self.options)?);
+        Ok(self)
     }
 
     /// The current phase.
@@ -200,12 +191,8 @@ impl Runner {
         if self.is_done() {
             return;
         }
-        let late_ns = self
-            .wake_ns
-            .map_or(0, |due_ns| now_ns.saturating_sub(due_ns.max(self.now_ns)));
-        if late_ns >= STALL_NS && self.awaits_external_recovery() {
-            self.stalled_ns += late_ns;
-            self.seen.extension_ns += late_ns;
+        if self.awaits_external_recovery() {
+            self.seen.extension_ns += self.clock.note_stall(self.now_ns, now_ns);
         }
         self.now_ns = self.now_ns.max(now_ns);
         self.handle_input(input, out);
@@ -239,7 +226,7 @@ impl Runner {
                 self.handle_answer(attempt, receipt, answer, out);
             }
             Input::HoldStart(holds) => self.is_start_held = holds,
-            Input::Woke => self.wake_ns = None,
+            Input::Woke => self.clock.on_woke(),
             Input::View(view) => {
                 if self.phase == Phase::Main && self.leadership.is_failover(&view) {
                     self.pace.on_failover(self.now_ns);
@@ -396,21 +383,11 @@ impl Runner {
         self.stopping = true;
     }
 
-    /// The number of senders that an attempt's id encodes: the clients, then one prober per node.
-    fn slots(&self) -> u64 {
-        self.clients.len() as u64 + u64::from(self.options.nodes)
-    }
-
-    pub(crate) fn next_attempt_id(&mut self, slot: usize) -> u64 {
-        self.next_attempt += 1;
-        self.next_attempt * self.slots() + slot as u64
-    }
-
     fn handle_answer(&mut self, attempt: u64, receipt: Receipt, answer: Answer, out: &mut Vec<Action>) {
         if self.on_trial_answer(attempt, &answer, receipt) {
             return;
         }
-        let slot = (attempt % self.slots()) as usize;
+        let slot = self.clients.slot_of(attempt);
         let responder = receipt.responder;
         if let Some(place) = slot.checked_sub(self.clients.len()) {
             self.record_probe(Node(place as u16 + 1), attempt, &answer, receipt);
@@ -444,16 +421,19 @@ impl Runner {
 
     /// Starts as many operations as are due.
     pub(crate) fn start_due_operations(&mut self, out: &mut Vec<Action>) {
-        if self.scripted.is_some() {
+        if self.script.is_some() {
             return self.follow_script(out);
         }
-        self.note_maintenance();
+        if let Some((id, due_ms)) = self.pacing.next_custom_fault(&self.faults) {
+            let due_ns = self.clock.began_ns.saturating_add(due_ms.saturating_mul(MS));
+            self.pace.shaper.note_maintenance(id, due_ns, self.now_ns);
+        }
         // One turn per client, so that immediate responses cannot keep this loop running forever.
-        for _ in 0..self.idle.len() {
+        for _ in 0..self.clients.idle.len() {
             if !self.pace.take_turn(self.now_ns) {
                 return;
             }
-            let Some(client) = self.idle.pop_front() else {
+            let Some(client) = self.clients.idle.pop_front() else {
                 return;
             };
             let reads_only = self.pace.lull_at(self.now_ns).is_some();
@@ -464,9 +444,39 @@ impl Runner {
                     let call = self.pace.shaper.adapt(call, self.now_ns);
                     self.invoke(client, call, out);
                 }
-                None => self.idle.push_back(client),
+                None => self.clients.idle.push_back(client),
             }
         }
+    }
+
+    fn follow_script(&mut self, out: &mut Vec<Action>) {
+        while let Some(script) = &mut self.script
+            && let Some(ScriptedOperation {
+                client, node, call, ..
+            }) = script.take_due(&self.clients, self.now_ns)
+        {
+            self.clients.idle.retain(|idle| *idle != client);
+            // The result is unused: this keeps the client's RNG in step with the run that the script was taken from.
+            self.clients[client].choose(self.now_ns, &call.f);
+            self.invoke_at(client, call, node, Purpose::Workload, out);
+        }
+    }
+
+    /// Executes the plan's steps that are due. Returns whether its last wait has ended.
+    fn follow_plan(&mut self, actions: &mut Vec<Action>) -> bool {
+        let mut plan = PlanContext {
+            faults: &mut self.faults,
+            watch: self.watch.as_ref(),
+            external: self.options.external.as_ref(),
+            out: FaultContext {
+                now_ns: self.now_ns,
+                recorder: &mut self.recorder,
+                counter: &mut self.counter,
+                actions,
+            },
+        };
+        self.pacing
+            .follow(&mut plan, (self.now_ns - self.clock.began_ns) / MS)
     }
 
     /// Requests the next wake-up, if its time has changed.
@@ -477,21 +487,17 @@ impl Runner {
         let mut next_ns = self.timers.next().unwrap_or(u64::MAX).min(self.phase_ends_ns());
         if self.phase == Phase::Main && self.restart.is_none() {
             if let Some(at_ms) = self.pacing.next_ms(self.faults.next_ms()) {
-                next_ns = next_ns.min(self.phase_began_ns().saturating_add(at_ms.saturating_mul(MS)));
+                next_ns = next_ns.min(self.clock.began_ns.saturating_add(at_ms.saturating_mul(MS)));
             }
-            if self.scripted.is_some() {
-                next_ns = next_ns.min(self.script_due_ns().unwrap_or(u64::MAX));
-            } else if !self.idle.is_empty() {
+            if let Some(script) = &self.script {
+                next_ns = next_ns.min(script.due_ns(&self.clients).unwrap_or(u64::MAX));
+            } else if !self.clients.idle.is_empty() {
                 next_ns = next_ns.min(self.pace.due_ns().unwrap_or(u64::MAX));
             }
         }
         if self.awaits_external_recovery() {
             next_ns = next_ns.min((self.now_ns + 1).next_multiple_of(HEARTBEAT_NS));
         }
-        let next_ns = next_ns.max(self.now_ns);
-        if next_ns != u64::MAX && self.wake_ns != Some(next_ns) {
-            self.wake_ns = Some(next_ns);
-            out.push(Action::Wake(next_ns));
-        }
+        out.extend(self.clock.wake_at(next_ns.max(self.now_ns)));
     }
 }

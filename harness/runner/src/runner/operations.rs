@@ -42,7 +42,8 @@ impl Runner {
         purpose: Purpose,
         out: &mut Vec<Action>,
     ) {
-        let usual_ms = self.options.request_timeout_ms * if self.retries { RETRIED_TIMEOUTS } else { 1 };
+        let usual_ms =
+            self.options.request_timeout_ms * if self.clients.retries { RETRIED_TIMEOUTS } else { 1 };
         let patience_ms = self.extend_timeout(usual_ms) + self.workload.blocks_ms(&call);
         let is_compared_in_history = self.records_comparison(&call);
         let state = &mut self.clients[client];
@@ -63,7 +64,7 @@ impl Runner {
 
     /// Sends the open operation of a client to the node that it has chosen.
     fn send(&mut self, client: usize, out: &mut Vec<Action>) {
-        let id = self.next_attempt_id(client);
+        let id = self.clients.next_attempt_id(client);
         let timeout_ms = self.extend_timeout(self.options.request_timeout_ms);
         let Some(open) = self.clients[client].open.as_mut() else {
             return;
@@ -88,7 +89,8 @@ impl Runner {
     /// Handles the response to a client's attempt.
     pub(crate) fn on_client_answer(&mut self, client: usize, answer: Answer, out: &mut Vec<Action>) {
         let answer = self.drop_unreachable_hint(client, answer);
-        match self.clients[client].decide_next(self.now_ns, answer, self.retries) {
+        let retries = self.clients.retries;
+        match self.clients[client].decide_next(self.now_ns, answer, retries) {
             None => {}
             Some(NextAction::End(end)) => self.end_operation(client, end, out),
             Some(NextAction::Retry(at_ns)) if at_ns <= self.now_ns => self.send(client, out),
@@ -136,7 +138,7 @@ impl Runner {
             state.retire_client(self.options.concurrency);
         }
         if open.purpose == Purpose::WriteCheck {
-            self.idle.push_back(client);
+            self.clients.idle.push_back(client);
             return self.on_write_checked(&open, end);
         }
         if open.purpose == Purpose::Comparison {
@@ -146,7 +148,7 @@ impl Runner {
                     .complete(self.now_ns, open.operation, end.clone(), out);
                 self.counter.on_completed(operation);
             }
-            self.idle.push_back(client);
+            self.clients.idle.push_back(client);
             return self.on_compared(client, &open, end);
         }
         let (error, is_final) = (end.error.clone(), open.purpose == Purpose::FinalRead);
@@ -170,7 +172,7 @@ impl Runner {
                 )
             {
                 self.skip_final_read(&open, error.as_deref().unwrap_or_default());
-                return self.idle.push_back(client);
+                return self.clients.idle.push_back(client);
             }
         }
         if is_final && (outcome == Outcome::Ok || self.workload.accepts_final_failure(operation)) {
@@ -204,7 +206,7 @@ impl Runner {
                 .timers
                 .set(self.now_ns + after_ms * MS, Timer::FollowUp { client });
         }
-        self.idle.push_back(client);
+        self.clients.idle.push_back(client);
     }
 
     /// Makes a client's follow-up call. While its node is paused, so is the client, as if they shared a machine.
@@ -229,11 +231,6 @@ impl Runner {
                 self.end_operation(client, end, out);
             }
         }
-    }
-
-    /// Whether any client is waiting for a response or a retry.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.idle.len() < self.clients.len()
     }
 
     /// Sends a probe to the node with this index.
@@ -279,7 +276,7 @@ impl Runner {
                     .request_timeout_ms
                     .min(if is_late { u64::MAX } else { 1_000 }),
             );
-        let id = self.next_attempt_id(client);
+        let id = self.clients.next_attempt_id(client);
         if self.watch.is_some() {
             let window_ns = self.now_ns..self.now_ns + timeout_ms * MS;
             self.probes.open.insert(
@@ -304,7 +301,7 @@ impl Runner {
 
     /// Probes a node with a recorded write, as soon as a client is idle. Returns false if the workload has none.
     fn probe_with_write(&mut self, place: usize, node: Node, out: &mut Vec<Action>) -> bool {
-        let Some(&client) = self.idle.front().filter(|_| !self.has_recovered()) else {
+        let Some(&client) = self.clients.idle.front().filter(|_| !self.has_recovered()) else {
             self.timers.set(
                 self.now_ns + self.backoff_ns(PAUSE_POLL_NS),
                 Timer::Probe { node: place },
@@ -316,7 +313,7 @@ impl Runner {
         let Some(call) = self.choose_write(client, plain) else {
             return false;
         };
-        self.idle.pop_front();
+        self.clients.idle.pop_front();
         self.invoke_at(client, call, node, Purpose::Probe, out);
         if let Some(open) = &self.clients[client].open
             && let Some(attempt) = open.attempt

@@ -8,6 +8,8 @@
 //! done
 //! ```
 
+use perjury_checker::EventKind;
+use perjury_checker::history::final_phase::Mark;
 use perjury_nemesis::Node;
 use perjury_verdict::requests::Stage;
 use perjury_verdict::{Failure, HarnessError, HarnessErrorKind};
@@ -43,7 +45,7 @@ impl Runner {
         if let Some(restart) = &mut self.restart {
             out.extend(restart.take_notices());
             self.enter_phase(Phase::Heal, out);
-        } else if self.scripted.is_none() {
+        } else if self.script.is_none() {
             self.probe_all(out);
         }
     }
@@ -59,16 +61,13 @@ impl Runner {
 
     /// Starts the clock of a phase, without a notice.
     pub(crate) fn set_phase(&mut self, phase: Phase) {
-        (self.phase, self.began_ns, self.stalled_ns) = (phase, self.now_ns, 0);
-    }
-
-    pub(crate) fn phase_began_ns(&self) -> u64 {
-        self.began_ns
+        self.phase = phase;
+        self.clock.restart(self.now_ns);
     }
 
     /// The phase's deadline; `u64::MAX` if it has none.
     pub(crate) fn phase_ends_ns(&self) -> u64 {
-        self.planned_end_ns().saturating_add(self.stalled_ns)
+        self.planned_end_ns().saturating_add(self.clock.stalled_ns)
     }
 
     fn planned_end_ns(&self) -> u64 {
@@ -87,7 +86,7 @@ impl Runner {
             Phase::Heal => self.heal_limit_ms(),
             // An external system fails only if its final reads stop succeeding.
             Phase::Final if options.external.is_some() => {
-                let since_ns = self.phase_began_ns().max(self.final_reads.last_success_ns());
+                let since_ns = self.clock.began_ns.max(self.final_reads.last_success_ns());
                 return since_ns
                     .saturating_add(options.recovery_limit_ms.saturating_add(self.workload.rests_ms()) * MS);
             }
@@ -97,7 +96,7 @@ impl Runner {
             Phase::Recover => options.recovery_limit_ms,
             Phase::Done => return u64::MAX,
         };
-        self.phase_began_ns().saturating_add(lasts_ms.saturating_mul(MS))
+        self.clock.began_ns.saturating_add(lasts_ms.saturating_mul(MS))
     }
 
     pub(crate) fn heal_limit_ms(&self) -> u64 {
@@ -178,7 +177,7 @@ impl Runner {
             self.finish_test(out);
         } else if !self.started || self.is_start_held {
             // Wait for the environment.
-        } else if self.scripted.is_some() || self.is_available(out) {
+        } else if self.script.is_some() || self.is_available(out) {
             self.try_fresh_keys(out);
         } else if self.is_due() {
             let waiting = self.probes.not_serving(self.faults.dead_nodes());
@@ -214,7 +213,8 @@ impl Runner {
         self.stopping |= self.recorder.proves_a_violation();
         let plan_is_over = !self.stopping && self.follow_plan(out);
         if self.stopping || plan_is_over || self.is_due() {
-            self.report_missing_leader();
+            self.gaps
+                .extend(self.pacing.missing_leader(self.options.external.as_ref()));
             self.enter_phase(Phase::Heal, out);
         } else {
             self.note_near_fault();
@@ -223,7 +223,7 @@ impl Runner {
     }
 
     fn note_near_fault(&mut self) {
-        let began_ns = self.phase_began_ns();
+        let began_ns = self.clock.began_ns;
         let Some(keys) = &mut self.fresh_keys else { return };
         let soon_ms = (self.now_ns - began_ns) / MS + NEAR_FAULT_MS;
         let next_ms = self.pacing.next_ms(self.faults.next_ms());
@@ -287,7 +287,7 @@ impl Runner {
             self.compare(out);
         } else if self.write_check.is_some() {
             self.check_writes(out);
-        } else if self.final_reads.is_empty() && !self.is_busy() {
+        } else if self.final_reads.is_empty() && self.clients.busy() == 0 {
             if self.continue_after_reads(out) {
                 return;
             }
@@ -297,7 +297,7 @@ impl Runner {
             }
             self.compare_reads(out);
         } else if self.is_due() {
-            let open = self.clients.len() - self.idle.len();
+            let open = self.clients.busy();
             let error = self
                 .final_reads
                 .last_error()
@@ -311,15 +311,39 @@ impl Runner {
             self.seen.failures.push(failure);
             self.finish_test(out);
         } else {
-            for _ in 0..self.idle.len() {
+            for _ in 0..self.clients.idle.len() {
                 let Some((node, call)) = self.final_reads.pop_due(self.now_ns) else {
                     return;
                 };
-                let Some(client) = self.idle.pop_front() else {
+                let Some(client) = self.clients.idle.pop_front() else {
                     return;
                 };
                 self.invoke_at(client, call, node, Purpose::FinalRead, out);
             }
+        }
+    }
+
+    /// Called before the first final read.
+    pub(crate) fn begin_final_reads(&mut self, out: &mut Vec<Action>) {
+        self.record_mark(Mark::Begin, out);
+    }
+
+    /// Called when a test ends in any phase, before open operations are given up.
+    pub(crate) fn end_final_reads(&mut self, out: &mut Vec<Action>) {
+        let is_stopped = self.seen.interrupted || !self.seen.harness_errors.is_empty();
+        // Reads that keep failing until the deadline do not devalue those of the other nodes.
+        if self.seen.has_final_reads || self.phase == Phase::Final && !is_stopped {
+            self.record_mark(Mark::End, out);
+        } else if self.recorder.operations() > 0 {
+            self.record_mark(Mark::CutShort, out);
+        }
+    }
+
+    /// Only external systems have replicas to wait for. In a simulation, a mark would also change the trace hash.
+    fn record_mark(&mut self, mark: Mark, out: &mut Vec<Action>) {
+        if self.options.external.is_some() {
+            self.recorder
+                .record_nemesis(self.now_ns, EventKind::Info, mark.name(), "", None, out);
         }
     }
 

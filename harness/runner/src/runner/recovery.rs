@@ -89,8 +89,7 @@ impl Runner {
     /// Whether a node has damaged data, and its grace period for recovery is over.
     fn is_given_up(&self, node: Node) -> bool {
         self.seen.damaged.contains(&node)
-            && self.now_ns
-                >= self.phase_began_ns() + DAMAGED_GRACE_MS.min(self.options.recovery_limit_ms) * MS
+            && self.now_ns >= self.clock.began_ns + DAMAGED_GRACE_MS.min(self.options.recovery_limit_ms) * MS
             && self.evidence_of(node).is_none()
     }
 
@@ -109,7 +108,7 @@ impl Runner {
             if let Some(evidence) = self.evidence_of(node)
                 && self.seen.recovery.iter().all(|known| known.node != node)
             {
-                let after = (self.now_ns - self.phase_began_ns()).saturating_sub(self.stalled_ns);
+                let after = (self.now_ns - self.clock.began_ns).saturating_sub(self.clock.stalled_ns);
                 self.seen.recovery.push(Recovery {
                     node,
                     after: Some(after),
@@ -122,7 +121,7 @@ impl Runner {
             return self.finish_test(out);
         }
         let recovered = self.has_recovered();
-        if !(recovered && !self.is_busy() || self.is_due()) {
+        if !(recovered && self.clients.busy() == 0 || self.is_due()) {
             return;
         }
         if !recovered {
@@ -270,8 +269,8 @@ impl Runner {
             return self.finish_test(out);
         }
         let (attempts, nodes) = (check.attempts, self.live_nodes());
-        let has_room = self.now_ns >= check.next_ns && self.clients.len() - self.idle.len() < nodes.len();
-        let Some(&client) = self.idle.front().filter(|_| has_room) else {
+        let has_room = self.now_ns >= check.next_ns && self.clients.busy() < nodes.len();
+        let Some(&client) = self.clients.idle.front().filter(|_| has_room) else {
             return;
         };
         let write = self.choose_write(client, true);
@@ -287,7 +286,7 @@ impl Runner {
         }
         let Some(call) = write else { return };
         let call = self.with_writable_key(call);
-        self.idle.pop_front();
+        self.clients.idle.pop_front();
         self.seen.tried_write = true;
         self.invoke_at(
             client,
@@ -302,7 +301,7 @@ impl Runner {
     pub(crate) fn with_writable_key(&self, mut call: Call) -> Call {
         if call.f.name() == "acquire" {
             // An indeterminate acquire may hold one of the workload's locks forever.
-            call.key = format!("{PROBE_KEY}{}", self.next_attempt).into();
+            call.key = format!("{PROBE_KEY}{}", self.clients.attempts).into();
         }
         if let Some(key) = self.fresh_keys.as_ref().and_then(FreshKeys::existing_key) {
             call.key = key;

@@ -102,7 +102,7 @@ impl Runner {
     /// The pause before a retry. In a resumed run it starts short, and grows with the time that the phase has taken.
     pub(crate) fn backoff_ns(&self, usual_ns: u64) -> u64 {
         match self.restart {
-            Some(_) => ((self.now_ns - self.phase_began_ns()) / 8).max(MS).min(usual_ns),
+            Some(_) => ((self.now_ns - self.clock.began_ns) / 8).max(MS).min(usual_ns),
             None => usual_ns,
         }
     }
@@ -209,18 +209,18 @@ impl Runner {
         }
         while batch.writes < BATCH_WRITES
             && batch.calls < BATCH_CALLS
-            && let Some(client) = self.idle.pop_front()
+            && let Some(client) = self.clients.idle.pop_front()
         {
             let call = self.generate(client);
             batch.calls += 1;
             if self.workload.blocks_ms(&call) > 0 {
-                self.idle.push_back(client);
+                self.clients.idle.push_back(client);
             } else {
                 batch.writes += usize::from(call.writes());
                 self.invoke(client, call, out);
             }
         }
-        if self.is_busy() {
+        if self.clients.busy() > 0 {
             return Progress::Waiting(Step::Batch(batch));
         }
         if batch.writes == 0

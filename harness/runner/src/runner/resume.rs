@@ -59,7 +59,7 @@ impl Runner {
         runner
             .replay(checkpoint, &mut notices)
             .map_err(|problem| invalid(&problem))?;
-        runner.next_attempt = checkpoint.attempts;
+        runner.clients.attempts = checkpoint.attempts;
         runner.seen.requests = checkpoint.requests.clone();
         runner.seen.responses = checkpoint.responses.clone();
         runner.set_followers_reject(checkpoint.requests.followers_reject);
@@ -147,7 +147,7 @@ impl Runner {
             calls,
             requests: self.seen.requests.clone(),
             readers: self.baseline.readers.clone(),
-            attempts: self.next_attempt,
+            attempts: self.clients.attempts,
         }
     }
 
@@ -177,7 +177,7 @@ impl Runner {
             };
             self.replay_completion(id, end, out);
         }
-        for client in &mut self.clients {
+        for client in self.clients.iter_mut() {
             client.process += processes.next_multiple_of(self.options.concurrency as u64);
         }
         self.call_log = Some(checkpoint.calls.clone());

@@ -1,0 +1,64 @@
+//! All clients of a test.
+
+use std::collections::VecDeque;
+use std::ops::{Deref, DerefMut};
+
+use super::Client;
+use crate::options::Options;
+
+/// The clients by their numbers, which of them are idle, and the ids of their attempts.
+pub(crate) struct ClientPool {
+    all: Vec<Client>,
+    /// In the order of their turns.
+    pub(crate) idle: VecDeque<usize>,
+    /// Whether an indeterminate attempt is retried.
+    pub(crate) retries: bool,
+    /// The number of attempts so far.
+    pub(crate) attempts: u64,
+    /// The number of senders that an attempt's id encodes: the clients, then one prober per node.
+    slots: u64,
+}
+
+impl ClientPool {
+    pub(crate) fn new(options: &Options, are_pinned: bool, retries: bool) -> Self {
+        let numbers = 0..options.concurrency;
+        ClientPool {
+            idle: numbers.clone().collect(),
+            all: numbers
+                .map(|number| Client::new(number, options, are_pinned))
+                .collect(),
+            retries,
+            attempts: 0,
+            slots: options.concurrency as u64 + u64::from(options.nodes),
+        }
+    }
+
+    /// How many are waiting for a response or a retry.
+    pub(crate) fn busy(&self) -> usize {
+        self.all.len() - self.idle.len()
+    }
+
+    pub(crate) fn next_attempt_id(&mut self, slot: usize) -> u64 {
+        self.attempts += 1;
+        self.attempts * self.slots + slot as u64
+    }
+
+    /// The sender of an attempt.
+    pub(crate) fn slot_of(&self, attempt: u64) -> usize {
+        (attempt % self.slots) as usize
+    }
+}
+
+impl Deref for ClientPool {
+    type Target = [Client];
+
+    fn deref(&self) -> &[Client] {
+        &self.all
+    }
+}
+
+impl DerefMut for ClientPool {
+    fn deref_mut(&mut self) -> &mut [Client] {
+        &mut self.all
+    }
+}
