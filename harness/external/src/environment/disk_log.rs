@@ -9,6 +9,7 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use perjury_clients::protocol::secrets::Secrets;
 use perjury_inject::host::command::Output;
 use perjury_inject::host::disk_users::DiskUse;
 use perjury_inject::host::failpoints::Action;
@@ -16,7 +17,7 @@ use perjury_inject::host::supervisor::{CommandConflict, Report, SupervisorComman
 use perjury_runner::{HarnessError, HarnessErrorKind, Input};
 use perjury_verdict::{DiskConflict, DiskConflictKind};
 
-use super::{ExternalCluster, LoopEvent};
+use super::LoopEvent;
 use crate::data_paths::paths_in;
 
 #[derive(Clone, Debug, Default)]
@@ -141,6 +142,23 @@ impl DiskLog {
             log.add_conflict(DiskConflictKind::CommandInterrupted, message);
         }
     }
+
+    /// The first error of a simulated disk that no fault asked for.
+    pub fn error(&self, secrets: &Secrets) -> Option<HarnessError> {
+        let message = self.state().error.clone()?;
+        Some(HarnessError::new(
+            HarnessErrorKind::DiskFailed,
+            secrets.redact(&message),
+        ))
+    }
+
+    pub fn conflicts(&self, secrets: &Secrets) -> Vec<DiskConflict> {
+        let mut conflicts = self.state().conflicts.clone();
+        for conflict in &mut conflicts {
+            conflict.message = secrets.redact(&conflict.message);
+        }
+        conflicts
+    }
 }
 
 /// Whether a command's errors include EBUSY for this directory. The kernel returns that without a request to the disk.
@@ -151,23 +169,4 @@ fn is_about_mount_point(stderr: &str, directory: &Path) -> bool {
         .filter(is_busy)
         .flat_map(|line| paths_in(line, directory));
     paths.any(|path| Path::new(path) == directory)
-}
-
-impl ExternalCluster {
-    /// The first error of a simulated disk that no fault asked for.
-    pub fn disk_error(&self) -> Option<HarnessError> {
-        let message = self.programs.disk_log.state().error.clone()?;
-        Some(HarnessError::new(
-            HarnessErrorKind::DiskFailed,
-            self.secrets.redact(&message),
-        ))
-    }
-
-    pub(super) fn disk_conflicts(&self) -> Vec<DiskConflict> {
-        let mut conflicts = self.programs.disk_log.state().conflicts.clone();
-        for conflict in &mut conflicts {
-            conflict.message = self.secrets.redact(&conflict.message);
-        }
-        conflicts
-    }
 }

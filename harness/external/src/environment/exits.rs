@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 use perjury_inject::host::supervisor::Report;
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{HarnessError, HarnessErrorKind, Input};
-use perjury_verdict::output::Ending;
+use perjury_verdict::output::{Ending, Exit};
 use perjury_verdict::{Circumstance, Incident};
 
 use super::{ExternalCluster, LoopEvent};
@@ -32,7 +32,7 @@ fn ending_of(report: &Report) -> Ending {
     }
 }
 
-/// What explains exits, and those that it has explained.
+/// The exits so far, and what may explain the next one.
 #[derive(Debug, Default)]
 pub(super) struct Exits {
     /// The faults, each with the time of its heal.
@@ -43,9 +43,20 @@ pub(super) struct Exits {
     pub is_in_trial: bool,
     /// The exits that the rules allow.
     pub allowed: Vec<Incident>,
+    /// The others.
+    pub crashes: Vec<Exit>,
+    /// Whether a program is started again after one of those.
+    pub restarts_crashed: bool,
 }
 
 impl Exits {
+    pub fn new(restarts_crashed: bool) -> Self {
+        Exits {
+            restarts_crashed,
+            ..Exits::default()
+        }
+    }
+
     pub fn on_injected(&mut self, id: u32, fault: &ResolvedFault) {
         self.faults.insert(id, (fault.clone(), None));
     }
@@ -153,7 +164,7 @@ impl ExternalCluster {
         };
         let incident = circumstance.map(|one| Incident::of_exit(one, &exit, at, reason.clone()));
         let Some(incident) = incident.filter(Incident::is_allowed) else {
-            self.output.exits.push(exit);
+            self.exits.crashes.push(exit);
             return Outcome::Crash(reason);
         };
         self.exits.allowed.push(incident);
@@ -176,7 +187,7 @@ impl ExternalCluster {
         let outcome = self.record_exit(index, report);
         // A power failure that is under way needs the program to stay down.
         let may_restart =
-            (self.restart_crashed || self.exits.is_in_trial) && !self.faults.awaits_program(index);
+            (self.exits.restarts_crashed || self.exits.is_in_trial) && !self.faults.awaits_program(index);
         let stays_down = self.faults.awaits_power_failure(index);
         self.on_listens(index);
         self.kill_program(index);

@@ -10,7 +10,6 @@ use perjury_engine::NodeData;
 use perjury_inject::host::beside;
 use perjury_inject::host::guard::Guard;
 
-use super::ExternalCluster;
 use perjury_clients::protocol::secrets::Secrets;
 
 /// Lists the files that were not kept.
@@ -18,32 +17,12 @@ const OMITTED: &str = "omitted.txt";
 
 const BLOCK_BYTES: usize = 64 << 10;
 
-struct StoppedCluster {
-    root: PathBuf,
-    limit_bytes: u64,
-    secrets: Arc<Secrets>,
+pub(super) struct StoppedCluster {
+    pub root: PathBuf,
+    pub limit_bytes: u64,
+    pub secrets: Arc<Secrets>,
     /// Deletes the files.
-    _guard: Arc<Guard>,
-}
-
-impl ExternalCluster {
-    /// Leaves the files until the verdict is known; `None` if they are not to be kept. `owner` is the guard of a root that
-    /// outlives the cluster.
-    pub fn keep_data(&mut self, limit_mb: u32, owner: Option<&Arc<Guard>>) -> Option<Box<dyn NodeData>> {
-        if limit_mb == 0 || self.system_file.is_remote() {
-            return None;
-        }
-        let guard = owner.cloned().or_else(|| {
-            self.drivers.stop_user(self.guard.as_mut());
-            self.guard.take().map(Arc::new)
-        })?;
-        Some(Box::new(StoppedCluster {
-            root: self.layout.root().to_owned(),
-            limit_bytes: u64::from(limit_mb) << 20,
-            secrets: Arc::clone(&self.secrets),
-            _guard: guard,
-        }))
-    }
+    pub _guard: Arc<Guard>,
 }
 
 impl NodeData for StoppedCluster {

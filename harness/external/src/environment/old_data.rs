@@ -13,12 +13,14 @@ use perjury_verdict::{Doubt, DoubtKind};
 use perjury_workloads::Call;
 use serde_json::Value as Json;
 
-use super::ExternalCluster;
+use super::calls::Calls;
+use super::drivers::Drivers;
 use super::outside_files::FRESH_DIRECTORY_HINT;
-use super::queries::QueryPurpose;
+use super::queries::{Queries, QueryPurpose};
 use perjury_clients::message::{Request, Response};
 use perjury_clients::protocol::abbreviate;
-use perjury_system_file::{key_of, required_keys};
+use perjury_clients::protocol::secrets::Secrets;
+use perjury_system_file::{SystemFile, key_of, required_keys};
 
 /// Every run of a named workload begins with these.
 const FIRST_KEYS: [&str; 3] = ["k0", "k1", "k2"];
@@ -57,21 +59,6 @@ struct NodeCheck {
     /// Whether the deadline is that of the pause before a retry.
     is_paused: bool,
     deadline: Instant,
-}
-
-impl OldDataCheck {
-    pub fn note_request(&mut self, request: &Request) {
-        if request.f == "write" {
-            self.written
-                .extend(number_of(&request.value).filter(|_| self.is_starting));
-        } else if self.is_starting {
-            self.probes.insert(request.id, request.clone());
-        }
-    }
-
-    fn has_written(&self, result: &Json) -> bool {
-        number_of(result).is_some_and(|value| self.written.contains(&value))
-    }
 }
 
 /// Whether a result contains what workloads write: a positive integer, perhaps as a padded string.
@@ -115,34 +102,121 @@ fn read_of(workload: &str, key: &str) -> Option<Call> {
     })
 }
 
-impl ExternalCluster {
-    /// Sends the retries that are due, gives up on a driver that does not respond, and returns the next deadline.
-    pub(super) fn poll_old_data(&mut self, now: Instant, inbox: &mut Inbox) -> Option<Instant> {
-        while let Some((&id, _)) = self
-            .old_data
-            .running
+/// A queue cannot be read before the test, since a dequeue may wait and then take one of the test's messages. So this looks
+/// at the first message that each queue delivered.
+pub(super) fn find_old_messages(history: &History, workload: &str) -> Option<Doubt> {
+    let named = |name| {
+        history
+            .operations
             .iter()
-            .find(|(_, check)| check.deadline <= now)
-        {
-            if let Some(check) = self.old_data.running.remove(&id).filter(|check| check.is_paused) {
-                self.send_check_request(NodeCheck {
-                    is_paused: false,
-                    ..check
-                });
-            }
-            inbox.push(Input::HoldStart(!self.old_data.running.is_empty()));
+            .filter(move |one: &&Operation| one.f.name() == name)
+    };
+    let mut enqueued = HashMap::new();
+    for enqueue in named("enqueue") {
+        enqueued.entry(&enqueue.argument).or_insert(enqueue.invoked.index);
+    }
+    let is_new = |dequeue: &Operation| {
+        enqueued
+            .get(&dequeue.completion.value)
+            .is_some_and(|at| *at < dequeue.returned())
+    };
+    let delivered = named("dequeue")
+        .filter(|one| one.completion.outcome == Outcome::Ok && one.completion.value != Value::Nil);
+    let mut keys = BTreeSet::new();
+    let old = delivered
+        .clone()
+        .filter(|one| keys.insert(&one.key))
+        .find(|one| !is_new(one))?;
+    let value = serde_json::json!(old.completion.value);
+    if required_keys(workload).is_empty() || !has_data(&value) || !delivered.clone().any(is_new) {
+        return None;
+    }
+    let message = format!(
+        "the queue began with the message {}, probably from an earlier run ({FRESH_DIRECTORY_HINT})",
+        abbreviate(&value.to_string(), 60)
+    );
+    Some(Doubt::new(DoubtKind::OldMessages, message))
+}
+
+/// A value that a node had before any write.
+pub(super) struct OldValue {
+    node: String,
+    key: &'static str,
+    value: Json,
+}
+
+impl OldValue {
+    /// `files` are those that the nodes write outside their data directories.
+    pub fn into_error(self, files: Option<String>, secrets: &Secrets) -> HarnessError {
+        let OldValue { node, key, value } = &self;
+        let other_fix = if is_from_trial(value) {
+            "; or delete the data and pass --fresh-keys off, since their trial wrote this value"
+        } else {
+            ""
+        };
+        let value = abbreviate(&secrets.redact(&value.to_string()), 60);
+        let files = files.map(|files| format!("; it may be in {files}"));
+        let message = format!(
+            "the cluster started with old data, probably from an earlier run: {node} returned {value} for {key} before any write to it{}\n\
+             hint: {FRESH_DIRECTORY_HINT}{other_fix}",
+            files.unwrap_or_default()
+        );
+        HarnessError::new(HarnessErrorKind::OldData, message)
+    }
+}
+
+/// The parts of the cluster that the check sends its reads with.
+pub(super) struct Reader<'a> {
+    pub system_file: &'a SystemFile,
+    pub calls: &'a mut Calls,
+    pub queries: &'a mut Queries,
+    pub drivers: &'a mut Drivers,
+}
+
+impl OldDataCheck {
+    pub fn note_request(&mut self, request: &Request) {
+        if request.f == "write" {
+            self.written
+                .extend(number_of(&request.value).filter(|_| self.is_starting));
+        } else if self.is_starting {
+            self.probes.insert(request.id, request.clone());
         }
-        self.old_data.running.values().map(|check| check.deadline).min()
+    }
+
+    fn has_written(&self, result: &Json) -> bool {
+        number_of(result).is_some_and(|value| self.written.contains(&value))
+    }
+
+    /// Sends the retries that are due, gives up on a driver that does not respond, and returns the next deadline.
+    pub fn poll(&mut self, reader: &mut Reader<'_>, now: Instant, inbox: &mut Inbox) -> Option<Instant> {
+        while let Some((&id, _)) = self.running.iter().find(|(_, check)| check.deadline <= now) {
+            if let Some(check) = self.running.remove(&id).filter(|check| check.is_paused) {
+                self.send(
+                    reader,
+                    NodeCheck {
+                        is_paused: false,
+                        ..check
+                    },
+                );
+            }
+            inbox.push(Input::HoldStart(!self.running.is_empty()));
+        }
+        self.running.values().map(|check| check.deadline).min()
     }
 
     /// Advances the check if the response is to a probe or to one of its own requests.
-    pub(super) fn check_old_data(&mut self, response: &Response, inbox: &mut Inbox) {
-        if let Some(probe) = self.old_data.probes.remove(&response.id) {
-            if !response.ok || !self.old_data.is_starting || !self.old_data.clients.insert(probe.client) {
-                return;
+    pub fn on_response(
+        &mut self,
+        reader: &mut Reader<'_>,
+        response: &Response,
+        inbox: &mut Inbox,
+    ) -> Option<OldValue> {
+        if let Some(probe) = self.probes.remove(&response.id) {
+            if !response.ok || !self.is_starting || !self.clients.insert(probe.client) {
+                return None;
             }
             let ignores_key = probe.f == "read"
-                && self
+                && reader
                     .system_file
                     .clients
                     .operations
@@ -152,130 +226,78 @@ impl ExternalCluster {
             if has_data(&response.value)
                 && !ignores_key
                 && !is_from_trial(&response.value)
-                && !self.old_data.has_written(&response.value)
+                && !self.has_written(&response.value)
             {
-                self.old_data.is_starting = false;
-                return;
+                self.is_starting = false;
+                return None;
             }
-            self.send_check_request(NodeCheck {
-                calls: FIRST_KEYS
-                    .iter()
-                    .filter_map(|key| read_of(&self.calls.workload, key))
-                    .collect(),
-                probe,
-                found: None,
-                retries: 0,
-                is_paused: false,
-                deadline: Instant::now(),
-            });
-        } else if let Some(mut check) = self.old_data.running.remove(&response.id) {
+            self.send(
+                reader,
+                NodeCheck {
+                    calls: FIRST_KEYS
+                        .iter()
+                        .filter_map(|key| read_of(&reader.calls.workload, key))
+                        .collect(),
+                    probe,
+                    found: None,
+                    retries: 0,
+                    is_paused: false,
+                    deadline: Instant::now(),
+                },
+            );
+        } else if let Some(mut check) = self.running.remove(&response.id) {
             if response.temporary && check.retries < MAX_RETRIES {
                 check.retries += 1;
                 (check.is_paused, check.deadline) = (true, Instant::now() + RETRY_PAUSE);
-                self.old_data.running.insert(response.id, check);
-            } else if !response.ok || self.old_data.has_written(&response.value) || !has_data(&response.value)
-            {
+                self.running.insert(response.id, check);
+            } else if !response.ok || self.has_written(&response.value) || !has_data(&response.value) {
                 let key = check
                     .calls
                     .pop_front()
                     .filter(|call| call.f == Function::Read)
                     .map(|call| call.key);
                 if let Some((key, found)) = key.zip(check.found.take()) {
-                    self.calls.responses.strays.on_read(&key, &found);
+                    reader.calls.responses.strays.on_read(&key, &found);
                 }
-                self.send_check_request(check);
+                self.send(reader, check);
             } else if check.found.is_none() {
                 check.found = Some(response.value.clone());
-                self.send_check_request(check);
+                self.send(reader, check);
             } else if check.found.as_ref() == Some(&response.value) {
-                self.old_data = OldDataCheck::default();
-                inbox.push(Input::HarnessError(self.old_data_error(&check, &response.value)));
+                *self = OldDataCheck::default();
+                return Some(OldValue {
+                    node: check.probe.node,
+                    key: FIRST_KEYS[FIRST_KEYS.len() - check.calls.len()],
+                    value: response.value.clone(),
+                });
             }
         } else {
-            return;
+            return None;
         }
-        inbox.push(Input::HoldStart(!self.old_data.running.is_empty()));
+        inbox.push(Input::HoldStart(!self.running.is_empty()));
+        None
     }
 
-    fn send_check_request(&mut self, mut check: NodeCheck) {
+    fn send(&mut self, reader: &mut Reader<'_>, mut check: NodeCheck) {
         let Some(call) = check.calls.front() else { return };
-        let f = match self.system_file.clients.has_driver() {
+        let f = match reader.system_file.clients.has_driver() {
             true => call.f.name(),
-            false => key_of(&self.calls.workload, &call.f),
+            false => key_of(&reader.calls.workload, &call.f),
         };
         let timeout_ms = check.probe.timeout_ms.max(LEAST_TIMEOUT_MS);
-        let id = self.queries.register(QueryPurpose::Waited);
+        let id = reader.queries.register(QueryPurpose::Waited);
         let mut request = Request {
             id,
             f: f.to_owned(),
-            request_id: self.calls.new_request_id(f),
+            request_id: reader.calls.new_request_id(f),
             key: call.key.to_string(),
             value: serde_json::json!(call.value),
             timeout_ms,
             ..check.probe.clone()
         };
-        self.calls.sessions.number(&self.system_file, &mut request);
-        self.drivers.send(request);
+        reader.calls.sessions.number(reader.system_file, &mut request);
+        reader.drivers.send(request);
         check.deadline = Instant::now() + Duration::from_millis(timeout_ms) + GRACE;
-        self.old_data.running.insert(id, check);
-    }
-
-    /// A queue cannot be read before the test, since a dequeue may wait and then take one of the test's messages. So this looks
-    /// at the first message that each queue delivered.
-    pub(super) fn find_old_messages(&self, history: &History) -> Option<Doubt> {
-        let named = |name| {
-            history
-                .operations
-                .iter()
-                .filter(move |one: &&Operation| one.f.name() == name)
-        };
-        let mut enqueued = HashMap::new();
-        for enqueue in named("enqueue") {
-            enqueued.entry(&enqueue.argument).or_insert(enqueue.invoked.index);
-        }
-        let is_new = |dequeue: &Operation| {
-            enqueued
-                .get(&dequeue.completion.value)
-                .is_some_and(|at| *at < dequeue.returned())
-        };
-        let delivered = named("dequeue")
-            .filter(|one| one.completion.outcome == Outcome::Ok && one.completion.value != Value::Nil);
-        let mut keys = BTreeSet::new();
-        let old = delivered
-            .clone()
-            .filter(|one| keys.insert(&one.key))
-            .find(|one| !is_new(one))?;
-        let value = serde_json::json!(old.completion.value);
-        if required_keys(&self.calls.workload).is_empty()
-            || !has_data(&value)
-            || !delivered.clone().any(is_new)
-        {
-            return None;
-        }
-        let message = format!(
-            "the queue began with the message {}, probably from an earlier run ({FRESH_DIRECTORY_HINT})",
-            abbreviate(&value.to_string(), 60)
-        );
-        Some(Doubt::new(DoubtKind::OldMessages, message))
-    }
-
-    fn old_data_error(&self, check: &NodeCheck, value: &Json) -> HarnessError {
-        let key = FIRST_KEYS[FIRST_KEYS.len() - check.calls.len()];
-        let other_fix = if is_from_trial(value) {
-            "; or delete the data and pass --fresh-keys off, since their trial wrote this value"
-        } else {
-            ""
-        };
-        let value = abbreviate(&self.secrets.redact(&value.to_string()), 60);
-        let files = self
-            .describe_outside_files()
-            .map(|files| format!("; it may be in {files}"));
-        let message = format!(
-            "the cluster started with old data, probably from an earlier run: {} returned {value} for {key} before any write to it{}\n\
-             hint: {FRESH_DIRECTORY_HINT}{other_fix}",
-            check.probe.node,
-            files.unwrap_or_default()
-        );
-        HarnessError::new(HarnessErrorKind::OldData, message)
+        self.running.insert(id, check);
     }
 }

@@ -21,7 +21,7 @@ pub const FRESH_DIRECTORY_HINT: &str =
     "pass {{ data }} to the program, or add under [node]: cwd = \"{{ data }}\"";
 
 /// The nodes' working directories, and the time before their first start.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct OutsideFiles {
     pub folders: BTreeSet<PathBuf>,
     pub logs: PathBuf,

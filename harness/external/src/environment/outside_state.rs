@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime};
 
-use perjury_inject::host::{beside, processes};
+use perjury_clients::protocol::secrets::Secrets;
+use perjury_inject::host::{beside, maps, processes};
 use regex::Regex;
 
-use super::ExternalCluster;
-use super::outside_files::list_some;
+use super::outside_files::{OutsideFiles, list_some};
+use super::programs::Programs;
 use crate::layout::Layout;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
@@ -30,6 +31,9 @@ type Listing = BTreeMap<PathBuf, (u64, Option<SystemTime>)>;
 
 #[derive(Debug)]
 pub(super) struct Watch {
+    layout: Layout,
+    disks: Vec<PathBuf>,
+    outside_files: OutsideFiles,
     since: SystemTime,
     next_sample: Instant,
     /// The files under the root when the history began.
@@ -154,10 +158,10 @@ fn has_lost_entry(directory: &Path) -> bool {
 
 /// The files of a process's writable shared mappings.
 fn list_mapped_files(process: u32) -> Vec<PathBuf> {
-    let maps = fs::read_to_string(format!("/proc/{process}/maps")).unwrap_or_default();
-    let shared = maps.lines().filter(|line| line.contains(" rw-s "));
-    shared
-        .filter_map(|line| Some(line[line.find('/')?..].into()))
+    let maps = maps::read(format!("/proc/{process}")).unwrap_or_default();
+    maps::regions(&maps)
+        .filter(|region| region.permissions == "rw-s" && region.path.starts_with('/'))
+        .map(|region| region.path.into())
         .collect()
 }
 
@@ -184,48 +188,48 @@ fn is_in_store(path: &Path) -> bool {
     path.ancestors().any(has_record)
 }
 
-impl ExternalCluster {
+/// The files under the root that are on none of these disks.
+fn list_unrecorded(layout: &Layout, disks: &[PathBuf]) -> Listing {
+    let is_unrecorded = |path: &PathBuf| !disks.contains(path) && !is_harness_file(layout, path);
+    list_files(entries_of(layout.root()).filter(is_unrecorded).collect())
+}
+
+impl Watch {
     /// Begins to watch, just before the history begins.
-    pub(super) fn watch_outside_state(&mut self) {
-        self.outside_watch = Some(Watch {
+    pub fn begin(layout: Layout, disks: Vec<PathBuf>, outside_files: OutsideFiles) -> Self {
+        Watch {
             since: SystemTime::now(),
             next_sample: Instant::now(),
-            under_root: self.list_unrecorded(),
+            under_root: list_unrecorded(&layout, &disks),
             opened: BTreeSet::new(),
             mapped: BTreeSet::new(),
-        });
-    }
-
-    fn list_unrecorded(&self) -> Listing {
-        let disks = self.layout.disks(&self.system_file);
-        let entries = entries_of(self.layout.root());
-        let is_unrecorded = |path: &PathBuf| !disks.contains(path) && !is_harness_file(&self.layout, path);
-        list_files(entries.filter(is_unrecorded).collect())
+            layout,
+            disks,
+            outside_files,
+        }
     }
 
     /// Notes the files that the nodes are writing, if that is due, and returns when it is due again.
-    pub(super) fn sample_open_files(&mut self, now: Instant) -> Option<Instant> {
-        let watch = self.outside_watch.as_mut()?;
-        if watch.next_sample <= now {
-            for process in self.programs.list_processes() {
-                watch.opened.extend(processes::list_written_files(process));
-                watch.mapped.extend(list_mapped_files(process));
+    pub fn sample(&mut self, programs: &Programs, now: Instant) -> Instant {
+        if self.next_sample <= now {
+            for process in programs.list_processes() {
+                self.opened.extend(processes::list_written_files(process));
+                self.mapped.extend(list_mapped_files(process));
             }
             // It blocks the event loop, and takes long for a server with many processes.
-            watch.next_sample = now + SAMPLE_INTERVAL.max(20 * now.elapsed());
+            self.next_sample = now + SAMPLE_INTERVAL.max(20 * now.elapsed());
         }
-        Some(watch.next_sample)
+        self.next_sample
     }
 
-    /// Ends the watch, if there is one. The programs must have been stopped.
-    pub(crate) fn outside_state(&mut self) -> Option<OutsideState> {
-        let watch = self.outside_watch.take()?;
-        let (before, after) = (&watch.under_root, self.list_unrecorded());
+    /// Ends the watch. The programs must have been stopped. `daemon` is a command that left a process running.
+    pub fn finish(self, programs: &Programs, daemon: Option<&str>, secrets: &Secrets) -> OutsideState {
+        let (before, after) = (&self.under_root, list_unrecorded(&self.layout, &self.disks));
         let changed = before.keys().chain(after.keys()).cloned();
         let changed =
-            changed.filter(|path| before.get(path) != after.get(path) || watch.mapped.contains(path));
+            changed.filter(|path| before.get(path) != after.get(path) || self.mapped.contains(path));
         let changed = BTreeSet::from_iter(changed);
-        let (written, nearby) = self.written_elsewhere(&watch);
+        let (written, nearby) = self.written_elsewhere(programs);
         let suspects = changed
             .iter()
             .filter(|path| !is_harmless(path))
@@ -240,7 +244,7 @@ impl ExternalCluster {
             .map(|files| format!("files outside the recorded disks changed: {files}{hint}"));
         let (omitted, unclear): (Vec<_>, Vec<_>) =
             unclear.into_iter().partition(|path| changed.contains(path));
-        let daemon = self.queries.daemon().map(|program| {
+        let daemon = daemon.map(|program| {
             format!("the command `{program}` left a process running, which a restart would lack")
         });
         let is_own_memory = |path: &PathBuf| {
@@ -248,34 +252,31 @@ impl ExternalCluster {
             path.starts_with(SHARED_MEMORY) && created.is_ok_and(|at| at >= self.outside_files.since)
         };
         let problems = files.into_iter().chain(daemon);
-        Some(OutsideState {
-            problems: problems.map(|problem| self.secrets.redact(&problem)).collect(),
+        OutsideState {
+            problems: problems.map(|problem| secrets.redact(&problem)).collect(),
             omitted,
             suspects: [unclear, nearby].concat(),
             disposable: changed
                 .into_iter()
                 .filter(|path| !path.is_dir() || !before.contains_key(path))
                 .collect(),
-            shared_memory: watch.mapped.into_iter().filter(is_own_memory).collect(),
-            command_spans: self.programs.disk_log.command_spans(),
-        })
+            shared_memory: self.mapped.into_iter().filter(is_own_memory).collect(),
+            command_spans: programs.disk_log.command_spans(),
+        }
     }
 
     /// The files outside the root that the nodes have written since the history began, and those that changed near them.
-    fn written_elsewhere(&self, watch: &Watch) -> (Vec<PathBuf>, Vec<PathBuf>) {
+    fn written_elsewhere(&self, programs: &Programs) -> (Vec<PathBuf>, Vec<PathBuf>) {
         let root = self.layout.root().canonicalize().unwrap_or_default();
         let is_relevant = |path: &PathBuf| {
             !path.starts_with(&root) && !path.starts_with(&self.outside_files.logs) && !is_harmless(path)
         };
         let has_changed = |path: &PathBuf| {
             let modified = path.metadata().and_then(|file| file.modified());
-            modified.is_ok_and(|at| at >= watch.since)
+            modified.is_ok_and(|at| at >= self.since)
         };
         // Samples miss a file that is open only briefly.
-        let named = self
-            .programs
-            .named_paths()
-            .filter_map(|path| path.canonicalize().ok());
+        let named = programs.named_paths().filter_map(|path| path.canonicalize().ok());
         let named = named.filter(|path| !root.starts_with(path) && !path.starts_with(&root));
         let nearby = self.outside_files.scan(named.collect()).into_keys();
         let folders = self
@@ -291,13 +292,13 @@ impl ExternalCluster {
                 .flat_map(processes::list_written_files)
                 .for_each(|path| _ = nearby.remove(&path));
         }
-        let mapped = watch
+        let mapped = self
             .mapped
             .iter()
             .filter(|path| !path.starts_with(SHARED_MEMORY) && path.is_file());
-        let opened = watch
+        let opened = self
             .opened
-            .difference(&watch.mapped)
+            .difference(&self.mapped)
             .filter(|path| has_changed(path) || !path.exists() && !path.starts_with(SHARED_MEMORY));
         let written = mapped.chain(opened).filter(|path| is_relevant(path)).cloned();
         (

@@ -13,6 +13,7 @@ use perjury_verdict::data::IntegrityCheck;
 use perjury_verdict::{Circumstance, Incident};
 
 use super::ExternalCluster;
+use super::outside_state::OutsideState;
 use super::polling::{SHORTEST_PAUSE, growing_pause};
 use super::programs::mentions_taken_address;
 use perjury_clients::protocol::without_colours;
@@ -63,6 +64,16 @@ impl ExternalCluster {
             self.layout.from_setup.clone(),
             self.data_checks.before_faults.clone(),
         )
+    }
+
+    /// What the images of a stopped recording lack.
+    pub(crate) fn outside_state(&mut self) -> Option<OutsideState> {
+        let watch = self.outside_watch.take()?;
+        Some(watch.finish(&self.programs, self.queries.daemon(), &self.secrets))
+    }
+
+    pub(crate) fn survived_address_warnings(&self) -> BTreeSet<String> {
+        super::inspection::survived_address_warnings(&self.programs)
     }
 
     /// Stops the cluster, and returns its network with the reservations of its ports.

@@ -1,9 +1,12 @@
 //! Connects the cluster to the event loop: sends requests to drivers, and turns responses and other events into runner inputs.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use perjury_checker::Value;
+use perjury_engine::NodeData;
 use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
+use perjury_inject::host::guard::Guard;
 use perjury_inject::host::supervisor::Report;
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{
@@ -11,10 +14,13 @@ use perjury_runner::{
     Notice, PROBE_KEY, Phase,
 };
 use perjury_verdict::DiskConflictKind;
+use perjury_verdict::output::NodeOutput;
 
+use super::node_data::StoppedCluster;
+use super::outside_state::Watch;
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::sessions::Sessions;
-use super::{ExternalCluster, LoopEvent, calls, leader, readiness};
+use super::{ExternalCluster, LoopEvent, calls, leader, old_data, readiness};
 use perjury_clients::message::{Request, Response};
 
 /// How long a driver may take to report an operation beyond its timeout.
@@ -27,7 +33,7 @@ pub struct Inspection {
     /// The failpoints that the nodes passed.
     pub failpoints: perjury_results::failpoints::Hits,
     /// The nodes' own output.
-    pub output: perjury_verdict::output::NodeOutput,
+    pub output: NodeOutput,
     /// The checks of their data.
     pub data: perjury_verdict::data::DataChecks,
 }
@@ -36,7 +42,12 @@ impl ExternalCluster {
     /// Runs a test to its end: passes inputs to `step`, performs its actions, and reports notices to `listener`.
     pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Self {
         if self.programs.instrumentation.recording.is_some() {
-            self.watch_outside_state();
+            let disks = self.layout.disks(&self.system_file);
+            self.outside_watch = Some(Watch::begin(
+                self.layout.clone(),
+                disks,
+                self.outside_files.clone(),
+            ));
         }
         if self.resumption.is_some() {
             self.login.on_restart(self.layout.nodes);
@@ -68,7 +79,7 @@ impl ExternalCluster {
             ));
         }
         let version = self.query_late_version(finished);
-        let earlier = self.disk_conflicts();
+        let earlier = self.programs.disk_log.conflicts(&self.secrets);
         let failpoints = self.programs.failpoints.hits();
         let (output, late_crashes) = self.stop_and_inspect();
         let at = finished.phases.last().map_or(0, |(_, at)| *at);
@@ -78,9 +89,9 @@ impl ExternalCluster {
         finished.failures.extend(crashes);
         finished.incidents.append(&mut self.exits.allowed);
         finished.resends = self.calls.resends.counts;
-        let old_messages = self.find_old_messages(&finished.history);
+        let old_messages = old_data::find_old_messages(&finished.history, &self.calls.workload);
         finished.doubts.extend(old_messages);
-        finished.disk_conflicts = self.disk_conflicts();
+        finished.disk_conflicts = self.programs.disk_log.conflicts(&self.secrets);
         // The commands that are killed at the end have no effect on the result.
         finished
             .disk_conflicts
@@ -95,6 +106,51 @@ impl ExternalCluster {
             output,
             data,
         }
+    }
+
+    /// Stops all programs and reads their output.
+    pub fn inspect(&mut self) -> NodeOutput {
+        self.stop_and_inspect().0
+    }
+
+    /// The same, with the crashes that were not reported yet.
+    pub(super) fn stop_and_inspect(&mut self) -> (NodeOutput, Vec<(Node, String)>) {
+        let (secrets, indexes) = (Arc::clone(&self.secrets), 0..self.layout.processes.len());
+        let reader = self.output.read_driver(&self.drivers, &secrets);
+        // Nodes log errors when their peers disappear or they shut down, so all are paused and then killed.
+        for index in indexes.clone() {
+            let _ = self.programs.pause(index);
+        }
+        self.programs.kill_all();
+        let unseen = Vec::from_iter(indexes.filter_map(|index| self.record_unseen_exit(index)));
+        let crashes = std::mem::take(&mut self.exits.crashes);
+        (
+            reader.read_nodes(&self.system_file, &self.programs, crashes),
+            unseen,
+        )
+    }
+
+    /// The first error of a simulated disk that no fault asked for.
+    pub fn disk_error(&self) -> Option<HarnessError> {
+        self.programs.disk_log.error(&self.secrets)
+    }
+
+    /// Leaves the files until the verdict is known; `None` if they are not to be kept. `owner` is the guard of a root that
+    /// outlives the cluster.
+    pub fn keep_data(&mut self, limit_mb: u32, owner: Option<&Arc<Guard>>) -> Option<Box<dyn NodeData>> {
+        if limit_mb == 0 || self.system_file.is_remote() {
+            return None;
+        }
+        let guard = owner.cloned().or_else(|| {
+            self.drivers.stop_user(self.guard.as_mut());
+            self.guard.take().map(Arc::new)
+        })?;
+        Some(Box::new(StoppedCluster {
+            root: self.layout.root().to_owned(),
+            limit_bytes: u64::from(limit_mb) << 20,
+            secrets: Arc::clone(&self.secrets),
+            _guard: guard,
+        }))
     }
 
     /// Passes the response to a client's attempt on to the runner.
@@ -115,6 +171,16 @@ impl ExternalCluster {
             }
             inbox.push(input);
         }
+    }
+
+    fn old_data_check(&mut self) -> (&mut old_data::OldDataCheck, old_data::Reader<'_>) {
+        let reader = old_data::Reader {
+            system_file: &self.system_file,
+            calls: &mut self.calls,
+            queries: &mut self.queries,
+            drivers: &mut self.drivers,
+        };
+        (&mut self.old_data, reader)
     }
 
     /// Sends the further attempts that are due, and returns when the next one is.
@@ -279,16 +345,23 @@ impl Cluster for ExternalCluster {
             }
             inbox.push(input);
         }
+        let (check, mut reader) = self.old_data_check();
+        let (old_data, start_ns) = (check.poll(&mut reader, now, inbox), self.start_ns());
         [
             deferred,
             self.resend_due(),
-            self.sample_open_files(Instant::now()),
-            self.sample_output(inbox),
+            self.outside_watch
+                .as_mut()
+                .map(|watch| watch.sample(&self.programs, Instant::now())),
+            Some(
+                self.output
+                    .sample(&mut self.programs, &self.drivers, start_ns, inbox),
+            ),
             self.leaders.next(),
             self.faults.next(),
             self.readiness.next(),
             self.calls.held.next(),
-            self.poll_old_data(now, inbox),
+            old_data,
         ]
         .into_iter()
         .flatten()
@@ -299,13 +372,19 @@ impl Cluster for ExternalCluster {
         let Ok(event) = self.events.recv_timeout(wait) else {
             return false;
         };
-        if let LoopEvent::Answered(response) = &event {
-            self.check_old_data(response, inbox);
+        let (check, mut reader) = self.old_data_check();
+        if let LoopEvent::Answered(response) = &event
+            && let Some(old) = check.on_response(&mut reader, response, inbox)
+        {
+            inbox.push(Input::HarnessError(
+                old.into_error(self.describe_outside_files(), &self.secrets),
+            ));
+            inbox.push(Input::HoldStart(false));
         }
         match event {
             LoopEvent::Answered(response) if response.id < FIRST_QUERY_ID => {
                 if response.unframed_since.is_some()
-                    && (self.restart_crashed || self.programs.may_any_exit() || self.may_store_fail())
+                    && (self.exits.restarts_crashed || self.programs.may_any_exit() || self.may_store_fail())
                 {
                     self.calls.held.hold(response);
                 } else {

@@ -12,10 +12,10 @@ use std::process::Command;
 use std::time::Instant;
 
 use perjury_engine::event_loop::Inbox;
-use perjury_nemesis::Node;
 use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, Exit, LogReport, MAX_SIGNATURES, NodeOutput};
 
-use super::ExternalCluster;
+use super::drivers::Drivers;
+use super::programs::Programs;
 use super::restart::address_complaint;
 use assertions::AssertionReader;
 pub(super) use evidence::Evidence;
@@ -33,30 +33,10 @@ const DRIVER: &str = "driver";
 /// What is recorded about the output of the whole cluster during a run.
 #[derive(Debug, Default)]
 pub(super) struct OutputState {
-    /// The exits that no fault allowed.
-    pub exits: Vec<Exit>,
     /// The record of the user's driver, which no fault allows to fail.
     driver: Evidence,
     /// When the length of the nodes' output is next recorded.
     next_sample_ns: u64,
-}
-
-impl OutputState {
-    /// Sets the environment of the user's driver. `data` is the root of the nodes' data.
-    pub fn prepare_driver(
-        &mut self,
-        command: &mut Command,
-        system_file: &SystemFile,
-        data: &Path,
-    ) -> io::Result<()> {
-        if system_file.groups.iter().any(|group| group.assertions) {
-            command.env(
-                ASSERTIONS_VARIABLE,
-                self.driver.add_assertions_file(&data.join(DRIVER))?,
-            );
-        }
-        Ok(())
-    }
 }
 
 /// The signatures that were recorded. Those that a fault allowed have their own limit, so that they displace no violation.
@@ -123,60 +103,90 @@ fn lines_of(path: &Path) -> io::Result<impl Iterator<Item = io::Result<Line>> + 
     }))
 }
 
-impl ExternalCluster {
+/// The lines about an address in use that programs have survived, without their numbers.
+pub(super) fn survived_address_warnings(programs: &Programs) -> BTreeSet<String> {
+    let survivors = programs.iter().filter(|program| program.exit.is_none());
+    let logs = survivors.filter_map(|program| lines_of(program.log.path()).ok());
+    logs.flatten()
+        .flatten()
+        .filter_map(|line| address_complaint(&line.text))
+        .collect()
+}
+
+impl OutputState {
+    /// Sets the environment of the user's driver. `data` is the root of the nodes' data.
+    pub fn prepare_driver(
+        &mut self,
+        command: &mut Command,
+        system_file: &SystemFile,
+        data: &Path,
+    ) -> io::Result<()> {
+        if system_file.groups.iter().any(|group| group.assertions) {
+            command.env(
+                ASSERTIONS_VARIABLE,
+                self.driver.add_assertions_file(&data.join(DRIVER))?,
+            );
+        }
+        Ok(())
+    }
+
     /// Records how far the output has grown, if that is due, and returns when it is due again.
-    pub(super) fn sample_output(&mut self, inbox: &Inbox) -> Option<Instant> {
-        let at_ns = self.start_ns() + inbox.now_ns();
-        if at_ns >= self.output.next_sample_ns {
-            self.output.next_sample_ns = at_ns + SAMPLE_INTERVAL_NS;
-            for index in 0..self.layout.processes.len() {
-                let program = self.programs.get_mut(index);
+    pub fn sample(
+        &mut self,
+        programs: &mut Programs,
+        drivers: &Drivers,
+        start_ns: u64,
+        inbox: &Inbox,
+    ) -> Instant {
+        let at_ns = start_ns + inbox.now_ns();
+        if at_ns >= self.next_sample_ns {
+            self.next_sample_ns = at_ns + SAMPLE_INTERVAL_NS;
+            for index in 0..programs.iter().count() {
+                let program = programs.get_mut(index);
                 program.evidence.sample(at_ns, program.log.length());
             }
-            self.output.driver.sample(at_ns, self.drivers.user_log().length());
+            self.driver.sample(at_ns, drivers.user_log().length());
         }
-        Some(inbox.instant_at(self.output.next_sample_ns - self.start_ns()))
+        inbox.instant_at(self.next_sample_ns - start_ns)
     }
 
-    /// The lines about an address in use that programs have survived, without their numbers.
-    pub(crate) fn survived_address_warnings(&self) -> BTreeSet<String> {
-        let survivors = self.programs.iter().filter(|program| program.exit.is_none());
-        let lines = survivors
-            .filter_map(|program| lines_of(program.log.path()).ok())
-            .flatten()
-            .flatten();
-        lines.filter_map(|line| address_complaint(&line.text)).collect()
-    }
-
-    /// Stops all programs and reads their output.
-    pub fn inspect(&mut self) -> NodeOutput {
-        self.stop_and_inspect().0
-    }
-
-    /// The same, with the crashes that were not reported yet.
-    pub(super) fn stop_and_inspect(&mut self) -> (NodeOutput, Vec<(Node, String)>) {
-        let secrets = std::sync::Arc::clone(&self.secrets);
-        let (mut logs, mut assertions) = (LogReader::new(&secrets), AssertionReader::new(&secrets));
-        // The driver comes first, since it may fail once the nodes are gone.
+    /// Begins with the driver's output, since the driver may fail once the nodes are gone.
+    pub fn read_driver<'a>(&self, drivers: &Drivers, secrets: &'a Secrets) -> OutputReader<'a> {
         let driver = Output {
             name: DRIVER,
-            log: self.drivers.user_log().path(),
-            evidence: &self.output.driver,
+            log: drivers.user_log().path(),
+            evidence: &self.driver,
         };
+        let mut assertions = AssertionReader::new(secrets);
         assertions.read(&driver);
-        let mut reports = driver.reports(&self.secrets);
-        // Nodes log errors when their peers disappear or they shut down, so all are paused and then killed.
-        for index in 0..self.layout.processes.len() {
-            let _ = self.programs.pause(index);
+        OutputReader {
+            secrets,
+            assertions,
+            reports: driver.reports(secrets),
         }
-        self.programs.kill_all();
-        let crashes = Vec::from_iter(
-            (0..self.layout.processes.len()).filter_map(|index| self.record_unseen_exit(index)),
-        );
+    }
+}
+
+/// What has been read of the output so far.
+pub(super) struct OutputReader<'a> {
+    secrets: &'a Secrets,
+    assertions: AssertionReader<'a>,
+    reports: Vec<LogReport>,
+}
+
+impl OutputReader<'_> {
+    /// Adds the output of the programs, which must have been stopped.
+    pub fn read_nodes(
+        mut self,
+        system_file: &SystemFile,
+        programs: &Programs,
+        exits: Vec<Exit>,
+    ) -> NodeOutput {
+        let mut logs = LogReader::new(self.secrets);
         let (mut checks_logs, mut checks_assertions) = (false, false);
-        for (group_index, group) in self.system_file.groups.iter().enumerate() {
-            let programs = self.programs.iter();
+        for (group_index, group) in system_file.groups.iter().enumerate() {
             let outputs: Vec<Output> = programs
+                .iter()
                 .filter(|program| program.process.group == group_index)
                 .map(|program| Output {
                     name: &program.process.name,
@@ -187,22 +197,22 @@ impl ExternalCluster {
             if outputs.is_empty() {
                 continue;
             }
-            reports.extend(outputs.iter().flat_map(|output| output.reports(&self.secrets)));
+            self.reports
+                .extend(outputs.iter().flat_map(|output| output.reports(self.secrets)));
             if !group.fail_on_log.is_empty() {
                 checks_logs = true;
                 logs.read_role(&group.fail_on_log, &outputs);
             }
             if group.assertions {
                 checks_assertions = true;
-                assertions.read_role(&outputs);
+                self.assertions.read_role(&outputs);
             }
         }
-        let output = NodeOutput {
+        NodeOutput {
             logs: checks_logs.then(|| logs.finish()),
-            assertions: checks_assertions.then(|| assertions.finish()),
-            exits: std::mem::take(&mut self.output.exits),
-            reports,
-        };
-        (output, crashes)
+            assertions: checks_assertions.then(|| self.assertions.finish()),
+            exits,
+            reports: self.reports,
+        }
     }
 }
