@@ -49,7 +49,6 @@ impl<'a> Validator<'a> {
                 );
                 self.add_problem(Some(request.line), what);
             }
-            self.check_routing(fault);
             if fault.target == Some(TargetClass::Leader) && !system_file.reports_leader() {
                 self.add_problem(
                     Some(fault.line),
@@ -112,8 +111,6 @@ impl<'a> Validator<'a> {
             self.check_meaning(&text.key, meaning.as_ref(), text.line);
             let problem = if text.key == "integrity" && meaning.is_none() {
                 "needs an expression that holds if the data is intact\nhint: for example, [\"mykv fsck\", \"status == 0\"]"
-            } else if self.url_follows_leader() && text.template.line().is_for_client() {
-                "would go to the leader, because of `url`\nhint: use a command with the node's own address"
             } else if self.system_file.is_remote()
                 && !text.template.line().is_request()
                 && text.template.uses("data")
@@ -123,31 +120,6 @@ impl<'a> Validator<'a> {
                 continue;
             };
             self.add_problem(Some(text.line), format!("`{}` {problem}", text.key));
-        }
-    }
-
-    fn url_follows_leader(&self) -> bool {
-        let clients = &self.system_file.clients;
-        clients.url.as_ref().is_some_and(|url| {
-            url.template.source().starts_with("redis+sentinel:")
-                || clients.uses_leader && url.template.uses("leader")
-        })
-    }
-
-    /// A request that reached another node than the fault's target could make that node exit, which would count as a crash.
-    fn check_routing(&mut self, fault: &FaultTable) {
-        let leads_elsewhere = self.url_follows_leader();
-        // With a variable, the request can name its target.
-        let is_misrouted = |line: &&LocatedTemplate| {
-            leads_elsewhere && line.template.line().is_for_client() && line.template.names().is_empty()
-        };
-        if let Some(line) = fault.lines().find(is_misrouted) {
-            let what = format!(
-                "`{}` would go to the leader, because of `url`, and not to the node that the fault hits\n\
-                 hint: use a command with the node's own address",
-                line.key
-            );
-            self.add_problem(Some(line.line), what);
         }
     }
 
@@ -378,11 +350,6 @@ mod tests {
                 NODE,
                 "[fault.a]\ndo = 'echo a >{{ data }}/x'",
                 "6: `do` has >, but commands run without a shell",
-            ),
-            (
-                "[client]\nurl = 'redis+sentinel://{{ http }}/main'\n[node]\nstart = 'kv {{ http.listen }}'\n",
-                "[fault.a]\ndo = 'client: SHUTDOWN'",
-                "6: `do` would go to the leader",
             ),
             (NODE, "[fault.a]\ndo = 'x && y'", "6: `do` has &&"),
             (

@@ -474,6 +474,11 @@ mod tests {
                 "url = 'redis+sentinel://a/b'",
                 "would go to the leader",
             ),
+            (
+                "",
+                "url = 'redis+sentinel://a/b'\n[fault.a]\ndo = 'client: SHUTDOWN'",
+                "7: `do` would go to the leader",
+            ),
             ("", "url = 'redis://a'\nprompt = '>'", "begins with text://"),
         ] {
             let text = format!("[node]\nstart = 'x'\n{node}\n[client]\n{client}");

@@ -38,12 +38,12 @@ pub fn validate(system_file: &SystemFile) -> Result<(), Problems> {
                 format!("the request has headers, but {}:// has none", protocol.scheme),
             ));
         }
-        for query in queries(system_file).filter(|_| protocol.follows_leader) {
-            let what =
-                "would go to the leader, because of `url`\nhint: use a command with the node's own address";
-            problems.push((query.text.line, format!("`{}` {what}", query.text.key)));
-        }
         problems.extend((protocol.check)(system_file));
+    }
+    for text in misrouted(system_file, protocol) {
+        let what =
+            "would go to the leader, because of `url`\nhint: use a command with the node's own address";
+        problems.push((text.line, format!("`{}` {what}", text.key)));
     }
     problems.dedup();
     if problems.is_empty() {
@@ -53,6 +53,28 @@ pub fn validate(system_file: &SystemFile) -> Result<(), Problems> {
         .into_iter()
         .map(|(line, what)| system_file.problem_at((line > 0).then_some(line), what));
     Err(Problems(located.collect()))
+}
+
+/// The lines that are meant for one node, but would reach the leader. That of a fault could make it exit, which would count as a crash.
+fn misrouted(system_file: &SystemFile, protocol: Option<Protocol>) -> Vec<&LocatedTemplate> {
+    let clients = &system_file.clients;
+    let requests = if protocol.is_some_and(|protocol| protocol.follows_leader) {
+        Vec::from_iter(queries(system_file))
+    } else if clients.uses_leader && clients.url.iter().any(|url| url.template.uses("leader")) {
+        Vec::from_iter(system_file.groups.iter().flat_map(|group| group.data_checks()))
+    } else {
+        return Vec::new();
+    };
+    // With a variable, a fault's request can name its target.
+    let faults = system_file
+        .faults
+        .iter()
+        .flat_map(|fault| fault.lines())
+        .filter(|line| line.template.names().is_empty());
+    let lines = requests.into_iter().map(|request| &request.text).chain(faults);
+    lines
+        .filter(|line| line.template.line().is_for_client())
+        .collect()
 }
 
 /// The requests of all operations.
