@@ -87,6 +87,19 @@ impl LoadOption {
         }
     }
 
+    /// The values that a hunt chooses from, as far as a run's rate and length allow.
+    pub fn typical_values(self) -> &'static [u32] {
+        match self {
+            // Two values of the largest size, in Base64, fit into the common request limit of a megabyte.
+            Self::ValueSize => &[1 << 10, 4 << 10, 32 << 10, 256 << 10],
+            Self::ColdKeys | Self::TxnPause => &[20, 100],
+            Self::Deletes | Self::Aborts => &[50, 200],
+            Self::Reconnects => &[10, 50],
+            Self::Pipeline => &[2, 5],
+            Self::Bursts => &[1],
+        }
+    }
+
     fn format(self, value: u32) -> String {
         match self {
             Self::ValueSize if value.is_multiple_of(1024) => format!("{}KiB", value / 1024),

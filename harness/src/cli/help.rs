@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use clap::{Arg, Command};
 
+use super::load_args::LoadArgs;
 use super::table;
 
 /// The commands by group. `-h` describes those of the first group, and only names the others.
@@ -19,7 +20,8 @@ const COMMANDS: &[(&str, &[&str])] = &[
     ("Information", &["list", "doctor", "completions", "man"]),
 ];
 
-/// The options by group, for commands that have more than [`FEW_OPTIONS`]. The rest stay under "Options".
+/// The options by group, for commands that have more than [`FEW_OPTIONS`]. Load options join "Workload", and the rest stay under
+/// "Options".
 const OPTIONS: &[(&str, &[&str])] = &[
     (
         "System",
@@ -60,15 +62,6 @@ const OPTIONS: &[(&str, &[&str])] = &[
             "values",
             "txn-length",
             "reads",
-            "value-size",
-            "cold-keys",
-            "fresh-keys",
-            "deletes",
-            "aborts",
-            "reconnects",
-            "txn-pause",
-            "pipeline",
-            "bursts",
             "request-timeout",
         ],
     ),
@@ -210,7 +203,10 @@ fn arrange_options(command: Command, is_short: bool) -> Command {
         }
         let group = OPTIONS
             .iter()
-            .find(|(_, names)| has_many && !is_short && names.contains(&&*name));
+            .filter(|_| has_many && !is_short)
+            .find(|(heading, names)| {
+                names.contains(&&*name) || *heading == "Workload" && LoadArgs::has(&name)
+            });
         match group {
             Some(_) if reads_files && name == "keys" => option.help_heading("Input"),
             Some((heading, _)) => option.help_heading(heading),

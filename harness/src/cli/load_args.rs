@@ -1,6 +1,8 @@
 //! The load options of `test`.
 
-use clap::Args;
+use std::sync::LazyLock;
+
+use clap::{Args, Command};
 use perjury_workloads::{Load, LoadOption};
 
 use super::parse::{duration, permille};
@@ -42,6 +44,12 @@ pub struct LoadArgs {
 }
 
 impl LoadArgs {
+    /// Whether one of them has this long name.
+    pub fn has(name: &str) -> bool {
+        static ALL: LazyLock<Command> = LazyLock::new(|| LoadArgs::augment_args(Command::new("test")));
+        ALL.get_arguments().any(|option| option.get_long() == Some(name))
+    }
+
     pub fn load(&self) -> Load {
         Load {
             value_size: self.value_size,
@@ -113,7 +121,7 @@ fn milliseconds(text: &str) -> Result<u32, String> {
 
 #[cfg(test)]
 mod tests {
-    use clap::{Command, FromArgMatches};
+    use clap::FromArgMatches;
 
     use super::*;
 

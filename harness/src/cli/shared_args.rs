@@ -66,17 +66,13 @@ impl<Test: Args> SharedArgs<Test> {
 
     /// The copies have no default and no variable: without the option, the seed or the default of `test` decides.
     fn definitions() -> Vec<Arg> {
-        let load = LoadArgs::augment_args(Command::new("test"));
         let copy = |option: &Arg| {
             let name = option.get_long()?;
-            let is_load = load
-                .get_arguments()
-                .any(|other| other.get_id() == option.get_id());
             let help = option.get_help()?.to_string();
             let summary = help.split(". ").next()?;
             let help = match QUORUMS.contains(&name) {
                 true => summary.to_owned(),
-                false if is_load || NAMES.contains(&name) => {
+                false if LoadArgs::has(name) || NAMES.contains(&name) => {
                     format!("{summary}. As for `test`, in every run of an external system")
                 }
                 false => return None,

@@ -80,12 +80,13 @@ pub fn obstacle(
         LoadOption::Reconnects if Protocol::of(system_file).is_some_and(|protocol| !protocol.keeps_connections) => {
             Some("the protocol already opens a connection for each request".to_owned())
         }
-        LoadOption::Reconnects => checks_sessions(spec, system_file).then(|| {
-            "the guarantee under test holds within a session, which a new connection may end".to_owned()
-        }),
+        LoadOption::Reconnects if checks_sessions(spec, system_file) => {
+            Some("the guarantee under test holds within a session, which a new connection may end".to_owned())
+        }
         LoadOption::TxnPause => transactions.any(|txn| !can_pause(system_file, txn)).then(|| {
             format!("`txn` in {file} neither begins an SQL transaction nor passes {{{{ pause_ms }}}} to the server")
         }),
+        _ => None,
     }
 }
 

@@ -9,9 +9,6 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-/// Two values of the largest size, in Base64, fit into the common request limit of a megabyte.
-const VALUE_SIZES: [u32; 4] = [1 << 10, 4 << 10, 32 << 10, 256 << 10];
-
 /// Limits on the maximum value size times the number of operations. The mean size is about a tenth of the maximum.
 const MAX_BYTES_PER_SECOND: f64 = 14e6;
 const MAX_BYTES_PER_RUN: f64 = 1e9;
@@ -111,8 +108,9 @@ fn fill_pipelines(test: &mut TestSpec, workload: &str) {
 
 fn candidates(option: LoadOption, test: &TestSpec, system_file: &SystemFile, workload: &str) -> Vec<u32> {
     let rate = if test.rate > 0.0 { test.rate } else { f64::INFINITY };
-    let up_to = |values: &[u32], limit: f64| -> Vec<u32> {
-        values
+    let up_to = |limit: f64| -> Vec<u32> {
+        option
+            .typical_values()
             .iter()
             .copied()
             .filter(|value| f64::from(*value) <= limit)
@@ -133,19 +131,13 @@ fn candidates(option: LoadOption, test: &TestSpec, system_file: &SystemFile, wor
                 "txn-register" => 4.0,
                 _ => 30.0,
             };
-            up_to(
-                &VALUE_SIZES,
-                MAX_BYTES_PER_SECOND.min(MAX_BYTES_PER_RUN / seconds) / rate / values_per_operation,
-            )
+            up_to(MAX_BYTES_PER_SECOND.min(MAX_BYTES_PER_RUN / seconds) / rate / values_per_operation)
         }
         // A system behind a driver may be far slower than Redis.
         LoadOption::Pipeline if test.crash_states.is_some() && !system_file.clients.has_driver() => vec![32],
-        LoadOption::Pipeline => vec![2, 5],
-        LoadOption::Bursts => vec![1],
-        LoadOption::ColdKeys => vec![20, 100],
-        LoadOption::Deletes | LoadOption::Aborts => vec![50, 200],
-        LoadOption::Reconnects => up_to(&[10, 50], 1000.0 * MAX_RECONNECTS_PER_SECOND / rate),
-        LoadOption::TxnPause => up_to(&[20, 100], test.request_timeout.as_millis() as f64 / 10.0),
+        LoadOption::Reconnects => up_to(1000.0 * MAX_RECONNECTS_PER_SECOND / rate),
+        LoadOption::TxnPause => up_to(test.request_timeout.as_millis() as f64 / 10.0),
+        _ => option.typical_values().into(),
     }
 }
 
