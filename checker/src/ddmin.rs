@@ -83,14 +83,6 @@ mod tests {
     }
 
     #[test]
-    fn one_item_among_a_thousand_takes_at_most_twenty_tries() {
-        for needed in [0, 499, 999] {
-            let (items, tries) = minimise(1000, |items| items.contains(&needed));
-            assert!(items == [needed] && tries <= 20, "{items:?} after {tries} tries");
-        }
-    }
-
-    #[test]
     fn only_a_list_keeps_its_last_item() {
         let mut len = 100;
         let mut remove = |range: Range<usize>| {

@@ -1,10 +1,8 @@
 //! Confirms a failure on an image, and finds the mildest crash that causes it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow::{Break, Continue};
 use std::time::{Duration, Instant};
 
-use perjury_checker::ddmin;
 use perjury_disk::{Crash, CrashState, Image, instants};
 use perjury_results::RunOutcome;
 use perjury_verdict::{Doubt, DoubtKind};
@@ -147,20 +145,71 @@ impl Failing {
 
     fn shrink_pages(&mut self, restarter: &mut Restarter<'_>, run: Recorded<'_>) -> Result<()> {
         let began = Instant::now();
-        let mut lost = Vec::from_iter(self.state.pages(&run.recording.disks).lost);
-        let stop = ddmin::reduce(&mut lost, |pages| {
+        let lost = Vec::from_iter(self.state.pages(&run.recording.disks).lost);
+        reduce(lost, |pages| {
             if began.elapsed() > SHRINK_LIMIT {
-                return Break(Ok(()));
+                return Ok(None);
             }
-            let state = CrashState {
-                lost_pages: Some(pages.iter().copied().collect()),
-                ..self.state
+            let lost_pages = Some(pages.iter().copied().collect());
+            self.try_instead(
+                restarter,
+                run,
+                CrashState {
+                    lost_pages,
+                    ..self.state
+                },
+            )
+            .map(Some)
+        })
+        .map(drop)
+    }
+}
+
+/// Removes ever smaller chunks as long as the rest `fails`, until that returns `None`. At least one item remains.
+fn reduce<T: Clone>(
+    mut items: Vec<T>,
+    mut fails: impl FnMut(&[T]) -> Result<Option<bool>>,
+) -> Result<Vec<T>> {
+    let mut chunk = items.len();
+    while chunk > 1 {
+        chunk = chunk.min(items.len()).div_ceil(2);
+        let mut start = 0;
+        while start < items.len() && chunk < items.len() {
+            let rest = [&items[..start], &items[items.len().min(start + chunk)..]].concat();
+            match fails(&rest)? {
+                Some(true) => items = rest,
+                Some(false) => start += chunk,
+                None => return Ok(items),
+            }
+        }
+    }
+    Ok(items)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reduction_leaves_exactly_the_items_that_matter() {
+        for length in 1..10 {
+            for mask in 1..1_u32 << length {
+                let needed = Vec::from_iter((0..length).filter(|item| mask >> item & 1 == 1));
+                let fails = |items: &[u32]| Ok(Some(needed.iter().all(|item| items.contains(item))));
+                assert_eq!(reduce((0..length).collect(), fails).unwrap(), needed);
+            }
+        }
+    }
+
+    #[test]
+    fn one_item_among_a_thousand_takes_at_most_twenty_tries() {
+        for needed in [0, 499, 999] {
+            let mut tries = 0;
+            let fails = |items: &[u32]| {
+                tries += 1;
+                Ok((tries <= 20).then(|| items.contains(&needed)))
             };
-            match self.try_instead(restarter, run, state) {
-                Ok(fails) => Continue(fails.then_some(pages)),
-                Err(error) => Break(Err(error)),
-            }
-        });
-        stop.unwrap_or(Ok(()))
+            assert_eq!(reduce((0..1000).collect(), fails).unwrap(), [needed]);
+        }
     }
 }
