@@ -339,7 +339,7 @@ static EXCUSES: [Excuse; 30] = [
     Excuse {
         kind: ExcuseKind::ExpiredLogin,
         covers: &[NotReady, Probe, FinalReads, LastWrite, Degraded, Outage],
-        when: "Requests use `from_setup`, and a node has denied them, or rejected all of them since a restart, without a server error.",
+        when: "Requests use `from_setup`, and a node has denied them, or rejected all of one kind since a restart, without a server error.",
         effect: NOT_SHOWN,
         applies: |it| {
             let mut attempts = it.own_attempts();

@@ -41,6 +41,29 @@ impl SystemFile {
     }
 }
 
+impl super::ClientTable {
+    /// Whether `renew_login` replaces this value of `from_setup`.
+    pub fn renews(&self, name: &str) -> bool {
+        self.renewed.is_empty() || self.renewed.iter().any(|renewed| renewed == name)
+    }
+
+    fn renewal_problem(&self) -> Option<String> {
+        let is_unknown = |name: &&String| self.from_setup.iter().all(|value| value.name != **name);
+        Some(if self.from_setup.is_empty() {
+            "has no effect without `from_setup`".to_owned()
+        } else if self.renew_login.as_ref()?.template.line().text().contains('\n') {
+            "must be one request on one line".to_owned()
+        } else if self.renewed.is_empty() && self.from_setup.len() > 1 {
+            "must say which values of `from_setup` it replaces\nhint: for example, [\"POST /login\", \"token\"]".to_owned()
+        } else {
+            format!(
+                "lists {:?}, which `from_setup` does not define",
+                self.renewed.iter().find(is_unknown)?
+            )
+        })
+    }
+}
+
 impl Validator<'_> {
     pub(super) fn check_operation(
         &mut self,
@@ -65,6 +88,14 @@ impl Validator<'_> {
         if action.uses("version") && self.system_file.takes_argument(action, SEQUENCE) {
             let what = format!(
                 "`{key}` cannot use both {{{{ version }}}} and {{{{ sequence }}}}, because it is sent again after a conflict"
+            );
+            self.add_problem(Some(action.text.line), what);
+        }
+        if self.system_file.takes_argument(action, SEQUENCE)
+            && !self.system_file.takes_argument(action, PROCESS)
+        {
+            let what = format!(
+                "`{key}` needs {{{{ process }}}} beside {{{{ sequence }}}}, because every client counts from 1"
             );
             self.add_problem(Some(action.text.line), what);
         }
@@ -121,13 +152,8 @@ impl Validator<'_> {
         let clients = &system_file.clients;
         let has_setup =
             clients.setup.is_some() || system_file.groups.iter().any(|group| group.setup.is_some());
-        if let Some(request) = clients
-            .renew_login
-            .as_ref()
-            .filter(|_| clients.from_setup.is_empty())
-        {
-            let what = "`renew_login` has no effect without `from_setup`";
-            self.add_problem(Some(request.line), what.to_owned());
+        if let Some((request, what)) = clients.renew_login.as_ref().zip(clients.renewal_problem()) {
+            self.add_problem(Some(request.line), format!("`renew_login` {what}"));
         }
         for value in &clients.from_setup {
             let name = value.name.as_str();
@@ -191,6 +217,19 @@ mod tests {
             ),
             ("from_setup.id = 'text'", "needs `setup`"),
             ("renew_login = 'POST /login'", "without `from_setup`"),
+            (
+                "from_setup.a = 'text'\nrenew_login = \"GET /a\\nGET /b\"",
+                "one line",
+            ),
+            (
+                "from_setup = { a = 'text', b = 'text' }\nrenew_login = 'GET /'",
+                "which values",
+            ),
+            (
+                "from_setup.a = 'text'\nrenew_login = ['GET /', 'b']",
+                "does not define",
+            ),
+            ("write = 'PUT / {{ value }} {{ sequence }}'", "counts from 1"),
             (
                 "version = 'text'\ncas = 'PUT / {{ new }} {{ version }} {{ sequence }}'",
                 "cannot use both",

@@ -63,7 +63,7 @@ impl Validator<'_> {
                     && !request.uses(REQUEST_ID)
                     && !self.system_file.takes_argument(request, super::SEQUENCE)
                 {
-                    "needs {{ request_id }} or {{ sequence }} to be idempotent: without one, a resend looks like a new operation"
+                    "needs {{ request_id }}, or {{ process }} and {{ sequence }}, to be idempotent: otherwise a resend looks like a new operation"
                 } else if request.uses("version") {
                     "cannot be idempotent, because each attempt would read another {{ version }}"
                 } else {

@@ -396,8 +396,8 @@ pub(super) const CLIENT: &[Key] = &[
     },
     Key {
         name: "renew_login",
-        kind: Kind::String,
-        about: "A request whose response gives `from_setup` new values. It is sent when a node rejects the login, as after a restart.",
+        kind: Kind::OneOrMore,
+        about: "A request whose response renews `from_setup` when a node rejects the login. If that has several values, a list of the request and the names to renew. `never` says that they stay valid.",
         example: r#""POST /login""#,
     },
     Key {

@@ -241,6 +241,10 @@ pub struct ClientTable {
     pub from_setup: Vec<SetupValue>,
     /// The request that gives them new values, when a node no longer accepts them.
     pub renew_login: Option<LocatedTemplate>,
+    /// The names of the values that it replaces, if there are several.
+    pub renewed: Vec<String>,
+    /// Whether the file says that they stay valid.
+    pub never_renews: bool,
     /// Whether a response is a success.
     pub ok: Option<Expression>,
     /// Whether the operation definitely failed.

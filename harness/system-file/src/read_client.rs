@@ -39,7 +39,15 @@ impl SystemFileReader<'_> {
                 }
                 "setup" => clients.setup = self.read_template(key, item),
                 "renew_login" if !operations.contains(&name) => {
-                    clients.renew_login = self.read_template(key, item)
+                    let words = self.read_each(key, item, |_, _, word| Ok(word.to_owned()));
+                    match &words[..] {
+                        [only] if only == "never" => clients.never_renews = true,
+                        [request, names @ ..] => {
+                            clients.renew_login = self.parse(name, self.line_at(item.span().start), request);
+                            clients.renewed = names.into();
+                        }
+                        [] => {}
+                    }
                 }
                 "ok" => clients.ok = self.read_expression(key, item),
                 "fail" => clients.fail = self.read_expression(key, item),

@@ -35,6 +35,12 @@ fn lost_login() -> Result<(), Failed> {
         .replace("[client]", client)
         .replace("/{{ key }}", "/{{ token }}/{{ key }}");
     expect(test(&file, "kill")?, 2, &["renew_login"])?;
+    let lasting = file.replace("[client]", "[client]\nrenew_login = 'never'");
+    let (code, output) = test(&lasting, "kill")?;
+    assert!(
+        matches!(code, Some(1 | 2)) && !output.contains("from_setup"),
+        "{output}"
+    );
     let renewing = file.replace("[client]", "[client]\nrenew_login = 'POST /login'");
     expect(test(&renewing, "kill")?, 0, &[])
 }

@@ -165,8 +165,13 @@ fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>, forms: &For
                 };
                 connection.set_pipeline(request.connection);
                 if request.f == SETUP {
+                    // The value lists the headers to leave out.
+                    let mut to = to.clone();
+                    for name in request.value.as_array().into_iter().flatten() {
+                        to.set_header(name.as_str().unwrap_or_default(), "");
+                    }
                     let got =
-                        connection.exchange(to, &request.key, Duration::from_millis(request.timeout_ms));
+                        connection.exchange(&to, &request.key, Duration::from_millis(request.timeout_ms));
                     return Response::of_exchange(request.key.clone(), got);
                 }
                 if request.f == READ_ALL {

@@ -1,6 +1,6 @@
 //! The values of `from_setup` are often a login, which a restart or time may invalidate.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use perjury_clients::meaning::{Purpose, Rules};
@@ -10,28 +10,35 @@ use perjury_verdict::{Doubt, DoubtKind};
 
 use super::ExternalCluster;
 use super::queries::QueryPurpose;
+use super::setup::REQUEST_LIMIT;
 
 /// The least time between two renewals. Requests with the old login may still be under way.
 const PAUSE: Duration = Duration::from_millis(300);
 
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// A login may have expired if a node rejects this many requests in a row, of a kind that it has served with that login.
+const MAX_REJECTIONS: u32 = 3;
 
-/// What the responses say about the login.
+/// What the responses say about the login, by node and operation: some operations may need none.
 #[derive(Debug, Default)]
 pub(super) struct Login {
-    /// The nodes that have served nothing since a restart.
-    unproven: BTreeSet<Node>,
-    /// The nodes whose last response may have been about the login.
-    rejecting: BTreeSet<Node>,
-    /// Whether it was renewed since the last restart.
-    is_renewed: bool,
+    /// What was served since the last restart or renewal, each with the number of rejections since.
+    served: BTreeMap<(Node, String), u32>,
+    /// Where the last response may have been about the login.
+    rejecting: BTreeSet<(Node, String)>,
+    /// Whether it is older than the last restart.
+    is_stale: bool,
+    /// The result of the last renewal since then.
+    renewal: Option<Result<(), String>>,
+    /// Whether the next renewal has the headers with the old login. A new login may forbid them, and a refresh needs them.
+    sends_old: bool,
     last_attempt: Option<Instant>,
 }
 
 impl Login {
     /// Any program may have held the sessions of all nodes.
-    pub fn on_restart(&mut self, nodes: u16) {
-        (self.unproven, self.is_renewed) = ((1..=nodes).map(Node).collect(), false);
+    pub fn on_restart(&mut self) {
+        (self.is_stale, self.renewal) = (true, None);
+        self.served.clear();
     }
 
     /// Returns whether it is time for a new login.
@@ -43,23 +50,43 @@ impl Login {
         {
             return false;
         }
+        let kind = (node, f.to_owned());
         if response.ok || response.fail.as_deref() == Some(PRECONDITION) {
-            self.unproven.remove(&node);
-            self.rejecting.remove(&node);
+            self.rejecting.remove(&kind);
+            self.served.insert(kind, 0);
             return false;
         }
         let is_denied = response.details.as_ref().is_some_and(|details| details.is_denied);
-        let is_rejection = response.responded != Some(false) && !response.temporary;
-        let is_suspect = is_denied || is_rejection && self.unproven.contains(&node) && !self.is_renewed;
-        self.rejecting.extend(is_suspect.then_some(node));
-        is_suspect && self.last_attempt.is_none_or(|last| last.elapsed() >= PAUSE)
+        if !is_denied && (response.responded == Some(false) || response.temporary) {
+            return false;
+        }
+        let rejections = self.served.get_mut(&kind).map(|count| {
+            *count += 1;
+            *count
+        });
+        let is_suspect = is_denied || self.is_stale && rejections.is_none();
+        self.rejecting.extend(is_suspect.then_some(kind));
+        (is_suspect || rejections >= Some(MAX_REJECTIONS))
+            && self.last_attempt.is_none_or(|last| last.elapsed() >= PAUSE)
     }
 
-    pub fn doubt(&self) -> Option<Doubt> {
-        let node = self.rejecting.first().filter(|_| !self.is_renewed)?;
-        let message = format!(
-            "{node} may no longer accept the values of `from_setup`. If they are a login, let `renew_login` under [client] get new ones"
-        );
+    fn on_renewal(&mut self, result: Result<(), String>) {
+        if result.is_ok() {
+            self.is_stale = false;
+            self.served.clear();
+        } else {
+            self.sends_old = !self.sends_old;
+        }
+        self.renewal = Some(result);
+    }
+
+    fn doubt(&self) -> Option<Doubt> {
+        let (node, _) = self.rejecting.first()?;
+        let advice = match &self.renewal {
+            Some(result) => format!("`renew_login` failed: {}", result.as_ref().err()?),
+            None => "If they are a login, let `renew_login` under [client] get new ones; otherwise set it to \"never\"".to_owned(),
+        };
+        let message = format!("{node} may no longer accept the values of `from_setup`. {advice}");
         Some(Doubt::new(DoubtKind::ExpiredLogin, message))
     }
 }
@@ -69,29 +96,81 @@ impl ExternalCluster {
     pub(super) fn check_login(&mut self, node: Node, f: &str, response: &Response) -> Option<u64> {
         let clients = &self.system_file.clients;
         if clients.from_setup.is_empty()
+            || clients.never_renews
             || !self.login.on_response(node, f, response)
             || self.queries.is_open(QueryPurpose::Login)
         {
             return None;
         }
+        let template = &clients.renew_login.as_ref()?.template;
         let context = self
             .layout
             .client_context(&self.system_file, node, self.known_leader());
         // The template was validated, so only an unknown leader can make this fail.
-        let line = clients.renew_login.as_ref()?.template.fill(&context).ok()?;
+        let mut request = self.client_line(node, template.fill(&context).ok()?.trim(), REQUEST_LIMIT);
+        let renewed = clients
+            .from_setup
+            .iter()
+            .filter(|value| clients.renews(&value.name));
+        let omitted = clients.headers.iter().filter(|(_, text)| {
+            !self.login.sends_old && renewed.clone().any(|value| text.template.uses(&value.name))
+        });
+        request.value = omitted.map(|(name, _)| name.as_str()).collect();
         self.login.last_attempt = Some(Instant::now());
-        Some(self.send_client_line(node, line.trim(), TIMEOUT, QueryPurpose::Login))
+        Some(self.querier().send_query(0, QueryPurpose::Login, request))
     }
 
     /// Takes the new values from the response to `renew_login`, and returns whether it had any.
     pub(super) fn on_login(&mut self, response: &Response) -> bool {
-        let rules = Rules::of_line(&self.system_file, Purpose::Setup, true);
-        let has_succeeded = rules
-            .interpret(&response.exchange())
-            .outcome
-            .into_result()
-            .is_ok();
-        self.login.is_renewed = has_succeeded && self.take_setup_values(response, true);
-        self.login.is_renewed
+        let decision =
+            Rules::of_line(&self.system_file, Purpose::Setup, true).interpret(&response.exchange());
+        let result = match decision.outcome.into_result() {
+            Ok(_) if self.take_setup_values(response, true) => Ok(()),
+            Ok(_) => Err("`from_setup` found nothing in its response".to_owned()),
+            Err(why) => Err(self.secrets.redact(&why)),
+        };
+        self.login.on_renewal(result.clone());
+        result.is_ok()
+    }
+
+    /// Why the last rejections may be the clients' own fault.
+    pub(crate) fn login_doubt(&self) -> Option<Doubt> {
+        self.login.doubt()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use perjury_clients::meaning::Outcome;
+
+    use super::*;
+
+    fn renews(login: &mut Login, f: &str, is_ok: bool) -> bool {
+        let outcome = if is_ok {
+            Outcome::Ok(1.into())
+        } else {
+            Outcome::Indeterminate("400".to_owned())
+        };
+        login.on_response(Node(1), f, &outcome.into_response())
+    }
+
+    #[test]
+    fn a_public_read_does_not_prove_the_login_and_a_failed_renewal_is_named() {
+        let mut login = Login::default();
+        login.on_restart();
+        assert!(!renews(&mut login, "read", true) && renews(&mut login, "write", false));
+        login.on_renewal(Err("418".to_owned()));
+        assert!(login.doubt().unwrap().message.ends_with("failed: 418"));
+        login.on_renewal(Ok(()));
+        assert!(login.doubt().is_none());
+    }
+
+    #[test]
+    fn rejections_after_a_success_get_one_renewal_and_no_excuse() {
+        let mut login = Login::default();
+        let results = [true, false, false, false].map(|is_ok| renews(&mut login, "write", is_ok));
+        assert!(results == [false, false, false, true] && login.doubt().is_none());
+        login.on_renewal(Ok(()));
+        assert!((0..9).all(|_| !renews(&mut login, "write", false)));
     }
 }

@@ -50,7 +50,7 @@ impl ExternalCluster {
             ));
         }
         if self.resumption.is_some() {
-            self.login.on_restart(self.layout.nodes);
+            self.login.on_restart();
             self.calls.sessions = Sessions::resumed_at(self.start_ns());
         }
         // Exits need a time while the loop runs. It then returns the exact one.
@@ -70,7 +70,7 @@ impl ExternalCluster {
             .ok
             .as_ref()
             .map(|ok| self.secrets.redact(ok.source()));
-        finished.doubts.extend(self.login.doubt());
+        finished.doubts.extend(self.login_doubt());
         let is_backend = |node: &Node| !self.serves_clients(*node);
         finished.test.backends = (1..=finished.test.nodes).map(Node).filter(is_backend).collect();
         for what in self.programs.failpoints.unreadable() {
@@ -188,7 +188,7 @@ impl ExternalCluster {
         for index in 0..self.layout.processes.len() {
             if std::mem::take(&mut self.programs.get_mut(index).has_restarted) {
                 let node = self.programs.get(index).process.node;
-                self.login.on_restart(self.layout.nodes);
+                self.login.on_restart();
                 self.calls
                     .resends
                     .on_restart(Some(node).filter(|node| self.serves_clients(*node)));

@@ -17,12 +17,15 @@ use perjury_system_file::{DEFAULT_START_TIMEOUT, LocatedTemplate, text_of};
 const HEAD_START: Duration = Duration::from_secs(3);
 
 /// The timeout of a request, once the spare time is used up.
-const REQUEST_LIMIT: Duration = Duration::from_secs(10);
+pub(super) const REQUEST_LIMIT: Duration = Duration::from_secs(10);
 
 /// An error that takes this long may be the server's own timeout.
 const SLOW_ERROR: Duration = Duration::from_secs(2);
 
-/// How long a request may take effect after a prompt server error.
+/// An error that comes sooner is no timeout.
+const PROMPT_ERROR: Duration = Duration::from_millis(400);
+
+/// How long a request may take effect after any other error that is no rejection.
 const SETTLING_TIME: Duration = Duration::from_secs(5);
 
 /// The time that a `setup` may take.
@@ -48,12 +51,13 @@ impl SetupTime {
 
 /// How long a request with an indeterminate outcome may still take effect. `limit` is the most that is assumed.
 fn time_to_settle(exchange: &Exchange, took: Duration, limit: Duration) -> Option<Duration> {
+    let (brief, is_prompt) = (Some(SETTLING_TIME.min(limit)), took < PROMPT_ERROR);
     match exchange {
-        Exchange::Answered(reply) if reply.format == Format::Output => None,
+        Exchange::Answered(reply) if reply.format == Format::Output => brief.filter(|_| !is_prompt),
         _ if took >= SLOW_ERROR => Some(limit),
         Exchange::Answered(reply) if reply.kind == StatusKind::Pending => Some(limit),
-        Exchange::Answered(reply) if reply.status < 500 || reply.status == 503 => None,
-        _ => Some(SETTLING_TIME.min(limit)),
+        Exchange::Answered(reply) if is_prompt && (reply.status < 500 || reply.status == 503) => None,
+        _ => brief,
     }
 }
 
@@ -188,7 +192,8 @@ impl ExternalCluster {
                 Ok(lines) if lines.is_empty() => break,
                 Ok(lines) => {
                     let send = |cluster: &mut Self, limit| {
-                        let id = cluster.send_client_line(to, &lines[done], limit, QueryPurpose::Waited);
+                        let request = cluster.client_line(to, &lines[done], limit);
+                        let id = cluster.querier().send_query(0, QueryPurpose::Waited, request);
                         cluster.wait_for(id)
                     };
                     let Err(why) = self.attempt_setup(&mut time, true, send)? else {
@@ -210,23 +215,16 @@ impl ExternalCluster {
         Ok(())
     }
 
-    /// Sends a line through the clients' protocol, and returns the id of the query.
-    pub(super) fn send_client_line(
-        &mut self,
-        node: Node,
-        line: &str,
-        limit: Duration,
-        purpose: QueryPurpose,
-    ) -> u64 {
-        let request = Request {
+    /// The request for a line in the clients' protocol.
+    pub(super) fn client_line(&self, node: Node, line: &str, limit: Duration) -> Request {
+        Request {
             node: node.to_string(),
             leader: self.known_leader().map(|leader| leader.to_string()),
             f: SETUP.to_owned(),
             key: line.to_owned(),
             timeout_ms: limit.as_millis() as u64,
             ..Request::default()
-        };
-        self.querier().send_query(0, purpose, request)
+        }
     }
 
     /// Gives each entry of `from_setup` the first value that its expression finds, or a new one. Returns whether any got one.
@@ -242,7 +240,10 @@ impl ExternalCluster {
                 .evaluate(&answer_context(reply))
                 .unwrap_or_default();
             let text = text_of(&found).trim().to_owned();
-            if !text.is_empty() && (replaces || !self.layout.from_setup.contains_key(&value.name)) {
+            if !text.is_empty()
+                && (replaces && self.system_file.clients.renews(&value.name)
+                    || !self.layout.from_setup.contains_key(&value.name))
+            {
                 has_found = true;
                 self.secrets.add_from_setup(index, &text);
                 self.layout.from_setup.insert(value.name.clone(), text);
@@ -273,4 +274,36 @@ fn by_node(reasons: &[String]) -> String {
         }
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use perjury_clients::protocol::{Reply, http};
+
+    use super::*;
+
+    #[test]
+    fn only_a_prompt_rejection_needs_no_time_to_settle() {
+        use Format::{Document, Output};
+        for (format, status, took_ms, seconds) in [
+            (Document, 503, 10, 0),
+            (Document, 500, 10, 5),
+            (Document, 504, 10, 30),
+            (Document, 503, 1_000, 5),
+            (Document, 200, 3_000, 30),
+            (Output, 1, 10, 0),
+            (Output, 1, 3_000, 5),
+        ] {
+            let exchange = Exchange::Answered(Reply {
+                format,
+                ..http::reply(status, String::new())
+            });
+            let wait = time_to_settle(&exchange, Duration::from_millis(took_ms), Duration::from_secs(30));
+            assert_eq!(
+                wait.unwrap_or_default().as_secs(),
+                seconds,
+                "{status} after {took_ms} ms"
+            );
+        }
+    }
 }

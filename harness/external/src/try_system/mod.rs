@@ -206,6 +206,9 @@ impl<'a, 'o> Trial<'a, 'o> {
             ))?;
         }
         self.try_tables()?;
+        if let Some(doubt) = self.cluster.login_doubt() {
+            self.report.warning(&doubt.message)?;
+        }
         self.list_forms()?;
         self.try_output()
     }

@@ -30,7 +30,9 @@ fn classify(expression: &Expression, reply: &Reply) -> Result<IntegrityResult, S
         _ if is_error(reply) => return Ok(NotRun),
         other => return other.map(|_| Intact),
     }
-    let fields = Vec::from_iter(expression.json_paths().filter_map(|path| path.first().copied()));
+    // The fields of a list's elements are not those of the response.
+    let paths = expression.json_paths().filter(|_| !reply.json.is_array());
+    let fields = Vec::from_iter(paths.filter_map(|path| path.first().copied()));
     let reads_errors = ERROR_NAMES.iter().any(|name| expression.uses(name));
     let results = || fields.iter().filter(|field| **field != "error");
     let has_result = results().any(|field| !reply.json[field].is_null());
@@ -197,6 +199,7 @@ mod tests {
         ("json.ok", 200, r#"{"state": "running"}"#, Ambiguous),
         ("json.ok", 200, r#"{"problems": ["bad page"]}"#, NoResult),
         ("json.ok", 200, "{}", NoResult),
+        ("json[0].ok", 200, r#"[{"ok": false}]"#, Damaged),
         ("json.ok", 200, r#"{"error": "busy"}"#, NotRun),
         ("json.ok", 503, r#"{"ok": false, "error": "busy"}"#, NotRun),
         ("json == []", 200, r#"{"error": "busy"}"#, NotRun),
