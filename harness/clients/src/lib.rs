@@ -7,3 +7,4 @@ pub mod meaning;
 pub mod message;
 pub mod preview;
 pub mod protocol;
+mod purpose;

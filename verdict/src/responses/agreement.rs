@@ -12,7 +12,8 @@ pub type Entry<'h> = (Option<&'h Key>, &'h Value);
 struct KeyFacts<'h> {
     /// The first operation that may have changed it.
     first_change: Option<&'h Operation>,
-    is_deleted: bool,
+    /// When each delete was invoked.
+    deletes: Vec<u64>,
     /// From when it is known to have had a value.
     known_since: Option<u64>,
     /// The reads that found something, in the order of their invocations.
@@ -68,7 +69,9 @@ impl<'h> Facts<'h> {
                 ),
                 f => {
                     facts.first_change.get_or_insert(operation);
-                    facts.is_deleted |= f == "delete";
+                    facts
+                        .deletes
+                        .extend((f == "delete").then_some(operation.invoked.index));
                 }
             }
         }
@@ -92,6 +95,24 @@ impl<'h> Facts<'h> {
             .get(&operation.key.as_ref())
             .and_then(|facts| facts.first_change);
         first.is_some_and(|first| first.id == operation.id)
+    }
+
+    /// Whether the history might agree with it just as well if it had been rejected.
+    pub fn is_inconclusive(&self, operation: &Operation) -> bool {
+        match results_of(operation).first() {
+            // While a cluster rejects everything, its keys stay empty.
+            Some(&(key, value)) => {
+                is_empty(value)
+                    && !self
+                        .0
+                        .get(&key)
+                        .is_some_and(|facts| facts.shows_first_change(key))
+            }
+            None => {
+                let facts = self.0.get(&operation.key.as_ref());
+                operation.f.name() == "delete" && !facts.is_some_and(|facts| facts.needs_delete(operation))
+            }
+        }
     }
 
     /// Whether other operations confirm or contradict its outcome, if they do either.
@@ -121,6 +142,27 @@ impl<'h> Facts<'h> {
 }
 
 impl KeyFacts<'_> {
+    fn shows_first_change(&self, key: Option<&Key>) -> bool {
+        self.first_change.is_some_and(|first| {
+            let mut written = written_by(first).into_iter();
+            written.any(|(other, value)| other == key && self.shows_write(first, value) == Some(true))
+        })
+    }
+
+    /// Whether it is the only delete between a read of a value and the next read.
+    fn needs_delete(&self, delete: &Operation) -> bool {
+        let next = self
+            .all_reads
+            .partition_point(|(read, _)| read.invoked.index < delete.invoked.index);
+        let deletes_before = |read: &Operation| self.deletes.partition_point(|at| *at < read.invoked.index);
+        match self.all_reads.get(next.saturating_sub(1)..=next) {
+            Some([(before, found), (after, _)]) => {
+                !is_empty(found) && deletes_before(after) == deletes_before(before) + 1
+            }
+            _ => false,
+        }
+    }
+
     fn shows_write(&self, write: &Operation, value: &Value) -> Option<bool> {
         let next = self
             .reads
@@ -166,7 +208,7 @@ impl KeyFacts<'_> {
             .reads
             .partition_point(|(other, _)| other.invoked.index < read.invoked.index);
         let is_between = matches!(self.reads.get(next.saturating_sub(1)..=next), Some([before, after]) if before.1 == after.1);
-        (was_found && (!self.is_deleted || is_between)).then_some(false)
+        (was_found && (self.deletes.is_empty() || is_between)).then_some(false)
     }
 }
 

@@ -9,7 +9,7 @@ use perjury_checker::History;
 use serde_json::Value as Json;
 
 use super::agreement::Facts;
-use super::{DATA, Form, Meaning, Responses, VARIES, is_default, is_message, suggestion};
+use super::{DATA, Form, Meaning, Responses, VARIES, is_default, is_message, is_unset, suggestion};
 use crate::words::plural;
 
 /// A difference is frequent if one in this many responses has it.
@@ -21,6 +21,9 @@ const TOLERATED_SHARE: f64 = 0.1;
 
 /// This many operations may still get an old value after a new one has replaced it.
 const MAX_OVERLAP: usize = 10;
+
+/// With fewer nodes, a value for each may be a leader's code and a follower's.
+const MIN_NODES: usize = 3;
 
 /// A form's flags and codes, by the expression that reads each.
 pub(super) type Marks = BTreeMap<String, Json>;
@@ -37,6 +40,8 @@ pub(super) struct Group<'a> {
     all: Tally,
     /// How many of the operations are the first write of their key.
     first_writes: u64,
+    /// How many of the confirmed ones might have been confirmed as rejections too.
+    inconclusive: u64,
     probes: u64,
 }
 
@@ -68,6 +73,13 @@ fn may_be_identity(value: &Json) -> bool {
 }
 
 fn marks_of(form: &Form) -> Marks {
+    let mut marks = values_of(form);
+    marks.retain(|_, value| *value != DATA);
+    marks
+}
+
+/// A form's marks, and the places of its result.
+pub(super) fn values_of(form: &Form) -> Marks {
     fn add(marks: &mut Marks, path: String, value: &Json) {
         match value {
             Json::Object(fields) if !fields.is_empty() || path == "json" => {
@@ -76,7 +88,6 @@ fn marks_of(form: &Form) -> Marks {
                     .for_each(|(name, value)| add(marks, suggestion::field(&path, name), value));
             }
             Json::Array(values) if !values.is_empty() => add(marks, path + "[0]", &values[0]),
-            _ if *value == DATA => {}
             _ => drop(marks.insert(path, value.clone())),
         }
     }
@@ -123,6 +134,26 @@ fn settled_marks(responses: &Responses) -> Vec<Marks> {
     settled.collect()
 }
 
+/// The fields that identify the node: each node has one value, and no two have the same.
+fn node_fields(responses: &Responses, history: &History) -> BTreeSet<String> {
+    let pairs = history
+        .operations
+        .iter()
+        .filter_map(|one| Some((responses.index_of(one)?, one.node.as_deref()?)));
+    let mut fields = BTreeMap::<_, BTreeSet<_>>::new();
+    for (index, node) in BTreeSet::from_iter(pairs) {
+        for (path, value) in marks_of(&responses.forms[index].form) {
+            let name = (!is_unset(&value) && !is_message(path == "text", &value)).then(|| value.to_string());
+            fields.entry(path).or_default().insert((node, name));
+        }
+    }
+    fields.retain(|_, pairs| {
+        let (nodes, names): (BTreeSet<_>, BTreeSet<_>) = pairs.iter().cloned().unzip();
+        pairs.len() >= MIN_NODES && [nodes.len(), names.len()] == [pairs.len(); 2] && !names.contains(&None)
+    });
+    fields.into_keys().collect()
+}
+
 pub(super) struct Comparison<'a> {
     groups: Vec<Group<'a>>,
     ok: Option<&'a str>,
@@ -131,7 +162,11 @@ pub(super) struct Comparison<'a> {
 impl<'a> Comparison<'a> {
     pub fn new(responses: &'a Responses, history: &History) -> Self {
         let (mut groups, mut group_of) = (Vec::<Group<'_>>::new(), Vec::new());
-        for (seen, marks) in responses.forms.iter().zip(settled_marks(responses)) {
+        let identities = node_fields(responses, history);
+        for (seen, mut marks) in responses.forms.iter().zip(settled_marks(responses)) {
+            for (_, value) in marks.iter_mut().filter(|(path, _)| identities.contains(*path)) {
+                *value = VARIES.into();
+            }
             let form = &seen.form;
             let is_same = |group: &Group<'_>| {
                 is_comparable(group.form, form)
@@ -147,38 +182,32 @@ impl<'a> Comparison<'a> {
                     operations: Vec::new(),
                     all: Tally::default(),
                     first_writes: 0,
+                    inconclusive: 0,
                     probes: 0,
                 });
             }
             groups[index].count += seen.count;
-            groups[index].probes += seen.probes * u64::from(form.meaning == Meaning::Nothing);
+            groups[index].probes += seen.probes;
             group_of.push(index);
         }
-        let mut comparison = Comparison {
-            groups,
-            ok: responses.ok.as_deref(),
-        };
-        // Most runs have one form for each meaning.
-        if comparison
-            .groups
-            .iter()
-            .any(|group| !group.form.is_declared && comparison.ranked(group.form).len() > 1)
-        {
+        // Drivers have no forms, and most protocols declare theirs.
+        if groups.iter().any(|group| !group.form.is_declared) {
             let facts = Facts::of(history);
             for operation in &history.operations {
                 let Some(index) = responses.index_of(operation) else {
                     continue;
                 };
-                let (group, agrees) = (
-                    &mut comparison.groups[group_of[index]],
-                    facts.agree_with(operation),
-                );
+                let (group, agrees) = (&mut groups[group_of[index]], facts.agree_with(operation));
                 group.operations.push(operation.id);
                 group.all.add(agrees);
                 group.first_writes += u64::from(facts.is_first_change(operation));
+                group.inconclusive += u64::from(agrees == Some(true) && facts.is_inconclusive(operation));
             }
         }
-        comparison
+        Comparison {
+            groups,
+            ok: responses.ok.as_deref(),
+        }
     }
 
     /// The groups with the meaning of this form, beginning with the usual one.
@@ -192,7 +221,8 @@ impl<'a> Comparison<'a> {
         let total: u64 = groups.iter().map(|group| group.count).sum();
         let rank = |group: &Group<'_>| {
             let tally = Tally {
-                confirmed: group.all.confirmed + group.probes,
+                confirmed: group.all.confirmed - group.inconclusive
+                    + group.probes * u64::from(form.meaning == Meaning::Nothing),
                 ..group.all
             };
             let is_rare = group.count * 4 * FREQUENT < total;
@@ -209,7 +239,8 @@ impl<'a> Comparison<'a> {
             [first, second, ..]
                 if is_alternative
                     && first.all.confirmed == 0
-                    && second.all.contradicted <= second.all.confirmed.max(first.all.contradicted)
+                    && second.all.contradicted
+                        <= (second.all.confirmed - second.inconclusive).max(first.all.contradicted)
                     && second.count * 2 * FREQUENT >= first.count =>
             {
                 Some(second)
@@ -227,6 +258,16 @@ impl<'a> Comparison<'a> {
         };
         self.usual(&found, false)
             .filter(|_| group.form.meaning == Meaning::Nothing)
+    }
+
+    /// The group that another is compared with.
+    fn reference(&self, group: &Group<'_>, is_alternative: bool) -> Option<&Group<'a>> {
+        let usual = self.usual(group.form, is_alternative)?;
+        // A success has nothing in common with a "not found". And if an absent key has a default, no empty result is usual.
+        let found = self
+            .with_value(group)
+            .filter(|found| !group.form.is_error && (usual.form.is_error || found.probes > 0));
+        found.or(Some(usual))
     }
 
     /// Whether responses with this difference are known to mean what they seem to.
@@ -304,21 +345,22 @@ impl<'a> Comparison<'a> {
 
     /// What makes a group unusual.
     fn differences<'g>(&'g self, group: &'g Group<'a>, is_alternative: bool) -> Vec<Difference<'g>> {
-        let usual = self.usual(group.form, is_alternative);
+        let usual = self.reference(group, is_alternative);
         let Some(usual) = usual.filter(|_| !group.form.is_declared) else {
             return Vec::new();
         };
-        // A success has nothing in common with a "not found".
-        let usual = self
-            .with_value(group)
-            .filter(|_| usual.form.is_error && !group.form.is_error)
-            .unwrap_or(usual);
+        let is_tested = |path: &str| {
+            let mut fields = group.form.tested_fields.iter();
+            fields.any(|name| path.ends_with(&suggestion::field("", name)))
+        };
         let paths = BTreeSet::from_iter(group.marks.keys().chain(usual.marks.keys()));
         let all = paths
             .into_iter()
             .map(|path| (path.as_str(), group.marks.get(path)));
         all.filter(|(path, value)| {
-            usual.marks.get(*path) != *value && !self.is_ordinary((path, *value), group, usual)
+            usual.marks.get(*path) != *value
+                && !(value.is_some_and(is_unset) && is_tested(path))
+                && !self.is_ordinary((path, *value), group, usual)
         })
         .collect()
     }
@@ -345,7 +387,7 @@ impl<'a> Comparison<'a> {
         let is_shown = |group: &Group<'_>| group.operations.iter().any(|id| shown.contains(id));
         let example = groups.max_by_key(|group| (is_shown(group), group.all.contradicted, group.count));
         let Some((example, usual)) =
-            example.and_then(|group| Some((group, self.usual(group.form, is_alternative)?)))
+            example.and_then(|group| Some((group, self.reference(group, is_alternative)?)))
         else {
             return "the responses have unusual forms".to_owned();
         };
@@ -359,7 +401,7 @@ impl<'a> Comparison<'a> {
         let conditions = rejected.into_iter().filter_map(|(_, group)| {
             suggestion::condition(group, &self.differences(group, is_alternative), &others)
         });
-        let line = suggestion::line(self.ok, conditions.collect());
+        let line = suggestion::line(example.form, self.ok, conditions.collect());
         format!(
             "two kinds of responses to `{}` were taken for {}\nusual ({}): {}\nunusual ({}): {}\n\
              hint: if the second is normal too, name its values in `ok`. If it is a rejection, {line}",

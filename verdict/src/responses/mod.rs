@@ -40,6 +40,11 @@ pub fn is_default(value: &Json) -> bool {
         || matches!(value.as_str(), Some("" | "0" | "-1"))
 }
 
+/// Whether a value is that of a field which reports nothing.
+pub fn is_unset(value: &Json) -> bool {
+    value.is_null() || *value == false || *value == ""
+}
+
 /// Whether a value is a message, which stays a part of its form however many others there are.
 pub fn is_message(is_whole_body: bool, value: &Json) -> bool {
     value
@@ -98,6 +103,9 @@ pub struct Form {
     pub rule: String,
     /// Whether the protocol or the system file says so of this body.
     pub is_declared: bool,
+    /// The fields that the file's rules read. That one of them is unset is never unusual.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tested_fields: Vec<String>,
 }
 
 impl fmt::Display for Form {

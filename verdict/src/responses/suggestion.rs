@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 
-use super::comparison::{Difference, Group};
-use super::{DATA, Form, MASK, VARIES};
+use super::comparison::{Difference, Group, values_of};
+use super::{DATA, Form, MASK, Meaning, VARIES};
 
 /// The expression that reads a field.
 pub(super) fn field(path: &str, name: &str) -> String {
@@ -35,6 +35,13 @@ fn literal(value: &Json) -> Option<String> {
 
 /// A condition that accepts only the values which these groups have, so that it also rejects errors that were not seen.
 fn accept_only(path: &str, others: &[&Group<'_>]) -> Option<String> {
+    if others.iter().any(|other| {
+        values_of(other.form)
+            .get(path)
+            .is_some_and(|value| *value == DATA)
+    }) {
+        return None;
+    }
     let values = others.iter().map(|other| other.marks.get(path));
     let literals = Vec::from_iter(
         values
@@ -130,9 +137,14 @@ pub(super) fn condition(
 }
 
 /// The end of the hint, with the line for the system file.
-pub(super) fn line(ok: Option<&str>, conditions: BTreeSet<String>) -> String {
+pub(super) fn line(example: &Form, ok: Option<&str>, conditions: BTreeSet<String>) -> String {
     if conditions.is_empty() {
         return "let `ok` under [client] reject it".to_owned();
+    }
+    // A lock that is held is no error.
+    if example.f == "acquire" && example.meaning == Meaning::Done && example.tested_fields.is_empty() {
+        let result = Json::from(Vec::from_iter(conditions).join(" and "));
+        return format!("make `acquire` a list of its request and this expression:\n{result}");
     }
     let all = Vec::from_iter(
         ok.map(|ok| format!("({})", ok.trim()))

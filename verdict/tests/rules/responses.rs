@@ -44,11 +44,11 @@ fn with_lost_write(response: Value) -> Vec<Step> {
 }
 
 fn verdict(steps: &[Step], is_declared: bool) -> Summary {
-    let lines = steps.iter().flat_map(|(f, value, _)| {
+    let lines = steps.iter().flat_map(|(f, value, body)| {
         ["invoke", "ok"].map(|kind| {
             format!(
                 "{}\n",
-                json!({"process": 0, "type": kind, "f": f, "key": "k", "value": value})
+                json!({"process": 0, "type": kind, "f": f, "key": "k", "value": value, "node": format!("n{}", body["by"])})
             )
         })
     });
@@ -58,7 +58,7 @@ fn verdict(steps: &[Step], is_declared: bool) -> Summary {
     let (mut responses, mut forms) = (Responses::default(), Vec::<SeenForm>::new());
     for (id, (f, value, body)) in steps.iter().enumerate() {
         let meaning = match *f {
-            "write" => Meaning::Done,
+            "write" | "delete" => Meaning::Done,
             _ if value.is_null() => Meaning::Nothing,
             _ => Meaning::Value,
         };
@@ -81,11 +81,20 @@ fn verdict(steps: &[Step], is_declared: bool) -> Summary {
             ..SeenForm::default()
         }));
         forms[index].count += 1;
+        forms[index].probes += u64::from(body["has_default"] == true);
         responses.record(id, Some(index as u16));
     }
     responses.forms = forms;
     let responses: Responses = serde_json::from_value(json!(responses)).unwrap();
-    let workload = perjury_workloads::build("register", &Default::default()).unwrap();
+    let workload = perjury_workloads::build(
+        if steps.iter().any(|step| step.0 == "delete") {
+            "delete"
+        } else {
+            "register"
+        },
+        &Default::default(),
+    )
+    .unwrap();
     let check =
         |history: &History| perjury_workloads::prefix::check(&*workload, history, &Default::default());
     decide(&super::healthy(), responses.check(&history, &check))
@@ -179,4 +188,71 @@ fn a_violation_among_ordinary_responses_stays_invalid_and_quotes_them() {
             "{story}"
         );
     }
+}
+
+#[test]
+fn no_empty_result_is_usual_where_an_absent_key_has_a_default() {
+    let found = json!({"fine": true, "has_default": true});
+    let steps = [
+        ("write", json!(1), ack()),
+        ("read", json!(1), found),
+        ("read", Value::Null, rejection()),
+    ];
+    assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
+}
+
+#[test]
+fn a_field_that_identifies_the_node_excuses_nothing() {
+    let mut steps = rounds(|value| json!({"by": value % 2}));
+    steps.extend([
+        ("write", json!(99), json!({"by": 2})),
+        ("read", json!(30), found()),
+    ]);
+    assert_eq!(verdict(&steps, false).outcome, RunOutcome::Invalid);
+}
+
+#[test]
+fn a_delete_of_nothing_does_not_make_the_real_ones_unusual() {
+    let mut steps = Vec::new();
+    for value in 1..=30 {
+        let delete = |existed: bool| ("delete", Value::Null, json!({"existed": existed}));
+        let read = |is_there: bool| ("read", json!(is_there.then_some(value)), found());
+        steps.extend([
+            ("write", json!(value), ack()),
+            read(true),
+            delete(true),
+            read(value % 4 == 0),
+        ]);
+        steps.extend(
+            [delete(false), read(false)]
+                .into_iter()
+                .filter(|_| value % 4 != 0),
+        );
+    }
+    assert_eq!(verdict(&steps, false).outcome, RunOutcome::Invalid);
+}
+
+#[test]
+fn the_suggestion_accepts_the_results_in_a_field_that_also_has_rejections() {
+    let read = (
+        "read",
+        json!("go away"),
+        json!({"fine": true, "value": "go away"}),
+    );
+    assert_suggests(
+        &[rounds(|_| ack()), vec![read]].concat(),
+        r#"ok = "json.value != 'go away'""#,
+    );
+}
+
+#[test]
+fn an_outage_before_the_first_write_does_not_make_its_form_the_usual_one() {
+    let rejected = ("read", Value::Null, json!({"why": "absent"}));
+    let mut steps = vec![rejected.clone(); 15];
+    steps.push(("write", json!(99), rejection()));
+    steps.extend(rounds(|_| ack()).into_iter().chain([rejected]));
+    assert_suggests(
+        &steps,
+        r#"ok = "json.fine|default(true) == true and status != 404""#,
+    );
 }

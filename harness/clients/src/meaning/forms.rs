@@ -1,16 +1,17 @@
 //! Reduces a response to its form: its status, its fields, and the values of its flags and codes.
 //!
-//! Nothing here knows the name of a field. A value is data if the operation's expression returns it, or if it keeps changing.
+//! A value is data if the operation's expression returns it, or if it keeps changing.
 
 use std::collections::HashMap;
+use std::net::SocketAddr;
 use std::sync::{LazyLock, Mutex, PoisonError};
 
 use perjury_system_file::Expression;
-use perjury_verdict::responses::{DATA, Form, MASK, Meaning, VARIES, is_default, is_message};
+use perjury_verdict::responses::{DATA, Form, MASK, Meaning, VARIES, is_default, is_message, is_unset};
 use regex::Regex;
 use serde_json::{Map, Value as Json};
 
-use super::{Decision, Outcome, Purpose, Rules, normalize};
+use super::{Decision, Outcome, Purpose, Rules, conventions, normalize};
 use crate::message::PRECONDITION;
 use crate::protocol::secrets::{REDACTED, Secrets, is_secret_name};
 use crate::protocol::text::recognize;
@@ -98,25 +99,12 @@ impl Forms {
                 Some(result) if result.uses("json") => result.json_paths().collect(),
                 _ => vec![&[]],
             },
+            has_result: meaning != Meaning::Nothing,
             key: rules.key,
             secrets,
             fields: 0,
         };
-        let body = match reply.format {
-            Format::Value if reply.error.is_none() => DATA.into(),
-            Format::Document | Format::Message if !reply.json.is_null() => {
-                outliner.outline(&reply.json, &mut Vec::new())
-            }
-            // A bare value is data, but words in its place may be a rejection.
-            _ => match outliner.mask(&reply.text) {
-                text if is_data
-                    && (!text.contains(char::is_alphabetic) || normalize(text.as_str().into()).is_null()) =>
-                {
-                    DATA.into()
-                }
-                text => outliner.keep(text.into(), &[]),
-            },
-        };
+        let body = outliner.body(reply);
         let status = if reply.status == 0 {
             reply.code.clone()
         } else {
@@ -130,7 +118,7 @@ impl Forms {
             body,
             meaning,
             rule: sample.decision.rule.to_owned(),
-            is_declared: false,
+            ..Form::default()
         };
         if let Some(number) = table.numbers.get(&form) {
             return Some((*number, None));
@@ -142,7 +130,12 @@ impl Forms {
         let number = table.numbers.len() as u16;
         table.numbers.insert(form.clone(), number);
         drop(table);
-        form.is_declared = sample.is_declared(meaning);
+        form.is_declared = reply.format == Format::Value && form.body == DATA || sample.is_declared(meaning);
+        form.tested_fields = sample
+            .conditions(meaning)
+            .flat_map(Expression::fields)
+            .map(|name| secrets.redact(name))
+            .collect();
         Some((number, Some(form)))
     }
 }
@@ -158,6 +151,14 @@ impl Sample<'_> {
             Outcome::Failed(why) if why == PRECONDITION => Meaning::Refused,
             _ => Meaning::Error,
         }
+    }
+
+    /// The file's rules that say whether it has this meaning. The expression of a `cas` says that it did not succeed, but not why.
+    fn conditions(&self, meaning: Meaning) -> impl Iterator<Item = &Expression> {
+        let Rules { ok, fail, result, .. } = self.rules;
+        [ok, fail, result.filter(|_| meaning == Meaning::Done)]
+            .into_iter()
+            .flatten()
     }
 
     /// Whether the protocol or the file gives the body this meaning: a rule would decide otherwise if a part of it were different.
@@ -176,14 +177,12 @@ impl Sample<'_> {
                 return true;
             }
         }
-        // The expression of a `cas` says that it did not succeed, but not why.
-        let result = rules.result.filter(|_| meaning == Meaning::Done);
         let differs = |other: &Reply| {
             let depends = |rule: &Expression| rules.accepts(rule, reply) != rules.accepts(rule, other);
-            [rules.ok, rules.fail, result].into_iter().flatten().any(depends)
+            self.conditions(meaning).any(depends)
         };
         let mut changed = changes(&reply.json, 0).into_iter().take(4 * MAX_FIELDS);
-        reply.format == Format::Value
+        reply.format == Format::Value && reply.error.is_some()
             || self.decision.rule == "precondition"
             || differs(&reworded("?".to_owned()))
             || changed.any(|json| {
@@ -202,7 +201,7 @@ fn is_nothing(result: &Json) -> bool {
     }
 }
 
-/// Copies of a value that differ from it in one place.
+/// Copies of a value that differ from it in one place. An unset field stays: it rules out one error, and confirms nothing.
 fn changes(value: &Json, depth: usize) -> Vec<Json> {
     let replace = |part: &Json, set: &dyn Fn(&mut Json, Json)| {
         let copies = changes(part, depth + 1).into_iter().map(|part| {
@@ -213,7 +212,7 @@ fn changes(value: &Json, depth: usize) -> Vec<Json> {
         Vec::from_iter(copies)
     };
     match value {
-        _ if depth > MAX_DEPTH => Vec::new(),
+        _ if depth > MAX_DEPTH || depth > 0 && is_unset(value) => Vec::new(),
         Json::Bool(flag) => vec![(!flag).into(), "?".into()],
         Json::Number(_) => vec![0.into(), i32::MAX.into()],
         Json::Object(fields) if !fields.is_empty() => {
@@ -229,17 +228,76 @@ fn changes(value: &Json, depth: usize) -> Vec<Json> {
 
 struct Outliner<'a> {
     values: &'a mut HashMap<String, Values>,
-    /// The fields that hold the result.
+    /// The fields that the result is computed from.
     data: Vec<&'a [&'static str]>,
+    /// Whether that result is not empty.
+    has_result: bool,
     key: &'a str,
     secrets: &'a Secrets,
     fields: usize,
 }
 
+fn integer(value: &Json) -> Option<i64> {
+    value.as_i64().or_else(|| value.as_str()?.parse().ok())
+}
+
+fn is_login(name: &str) -> bool {
+    is_secret_name(name) || name.to_ascii_lowercase().contains("session")
+}
+
+/// Whether a text is a word in capitals.
+fn is_code(text: &str) -> bool {
+    text.starts_with(char::is_uppercase)
+        && text
+            .bytes()
+            .all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'))
+}
+
+/// Whether a text in the place of a value looks like a message or a redirect, and not like a damaged value or an ID.
+fn may_be_rejection(text: &str) -> bool {
+    let is_printable = || {
+        text.bytes()
+            .all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace())
+    };
+    let is_word = || !text.contains(char::is_numeric) && (is_code(text) || conventions::is_error_text(text));
+    text.starts_with(char::is_alphabetic) && is_printable() && (text.contains(' ') || is_word())
+        || text.parse::<SocketAddr>().is_ok()
+}
+
 impl Outliner<'_> {
-    fn outline<'j>(&mut self, value: &'j Json, path: &mut Vec<&'j str>) -> Json {
+    fn body(&mut self, reply: &Reply) -> Json {
+        let is_json = matches!(reply.format, Format::Document | Format::Message) && !reply.json.is_null();
+        let text = reply.text.trim();
+        let is_data = match &reply.json {
+            value if reply.format == Format::Value && reply.error.is_none() => {
+                !value.as_str().is_some_and(may_be_rejection)
+            }
+            // It keeps its quotes, as `text` has them.
+            value @ Json::String(_) if is_json => !self.data.is_empty() && self.is_result(value),
+            value if is_json => return self.outline(value, &mut Vec::new()),
+            _ if self.data.is_empty() || may_be_rejection(text) && !is_nothing(&text.into()) => false,
+            _ => !self.mask(text).contains(char::is_alphabetic) || is_nothing(&text.into()),
+        };
+        if is_data {
+            return DATA.into();
+        }
+        let text = self.mask(text);
+        self.keep(text.into(), &[])
+    }
+
+    /// Whether a value that the expression reads is its result, and not a flag or a code on which that depends.
+    fn is_result(&self, value: &Json) -> bool {
         match value {
-            _ if self.data.iter().any(|data| data == path) || path.len() > MAX_DEPTH => DATA.into(),
+            Json::Bool(_) | Json::Object(_) => false,
+            Json::String(text) if self.has_result => !may_be_rejection(text),
+            _ => self.has_result || value.is_array() || is_default(value) || is_nothing(value),
+        }
+    }
+
+    fn outline<'j>(&mut self, value: &'j Json, path: &mut Vec<&'j str>) -> Json {
+        let is_read = self.data.iter().any(|data| path.starts_with(data));
+        match value {
+            _ if is_read && self.is_result(value) || path.len() > MAX_DEPTH => DATA.into(),
             Json::Object(fields) => {
                 let mut outline = Map::new();
                 for (name, value) in fields {
@@ -248,7 +306,7 @@ impl Outliner<'_> {
                         break;
                     }
                     path.push(name);
-                    let value = match value.is_string() && *value != "" && is_secret_name(name) {
+                    let value = match value.is_string() && *value != "" && is_login(name) {
                         true => REDACTED.into(),
                         false => self.outline(value, path),
                     };
@@ -256,6 +314,7 @@ impl Outliner<'_> {
                     // The keys of a map are data.
                     let is_name = name.starts_with(|letter: char| !letter.is_ascii_digit())
                         && name != self.key
+                        && !(is_read && name.contains(char::is_numeric))
                         && name.len() <= MAX_CHARS;
                     outline.insert(
                         if is_name {
@@ -266,7 +325,16 @@ impl Outliner<'_> {
                         value,
                     );
                 }
-                outline.into()
+                match is_read && !path.is_empty() && outline.values().all(|value| *value == DATA) {
+                    true => DATA.into(),
+                    false => outline.into(),
+                }
+            }
+            // A write may return the collection that it changed.
+            Json::Array(values)
+                if !values.is_empty() && values.iter().take(MAX_FIELDS).all(|one| integer(one).is_some()) =>
+            {
+                vec![VARIES].into()
             }
             Json::Array(values) => values
                 .iter()
@@ -287,25 +355,24 @@ impl Outliner<'_> {
             let number = r"(?:[0-9]+_[[:word:]]*|[[:alnum:]]*[0-9][[:alnum:]]*|#)";
             Regex::new(&format!(r#"{number}(?:[-.:,"' ]{{1,4}}{number})*"#)).expect("a valid pattern")
         });
+        static BREAKS: LazyLock<Regex> =
+            LazyLock::new(|| Regex::new(r"\s{2,}|[^\S ]").expect("a valid pattern"));
         let end = (0..=MAX_REDACTED_BYTES.min(text.len())).rfind(|end| text.is_char_boundary(*end));
         let mut text = self.secrets.redact(&text[..end.unwrap_or(0)]);
-        let is_code = text.starts_with(char::is_uppercase)
-            && text
-                .bytes()
-                .all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'));
-        if is_code && text.len() <= MAX_CODE_CHARS {
+        if is_code(&text) && text.len() <= MAX_CODE_CHARS {
             return text;
         }
         if self.key.len() > 1 {
             text = text.replace(self.key, MASK);
         }
+        // A suggested rule must not search for words across a line break.
+        let text = BREAKS.replace_all(text.trim(), " … ");
         abbreviate(&NUMBERS.replace_all(&text, MASK), MAX_CHARS)
     }
 
     /// A flag or a code, unless its field keeps changing.
     fn keep(&mut self, value: Json, path: &[&str]) -> Json {
-        let number = value.as_i64().or_else(|| value.as_str()?.parse().ok());
-        let limit = match number {
+        let limit = match integer(&value) {
             _ if is_default(&value) => return value,
             Some(_) => MAX_NUMBERS,
             None if is_message(path.is_empty(), &value) => MAX_MESSAGES,

@@ -4,23 +4,20 @@
 //! outcome of an operation itself. [`Outcome::of_response`] and [`history_result`] check what any of them reports, and give each
 //! result one spelling.
 
-pub(crate) mod conventions;
 mod forms;
 mod offsets;
 mod results;
 mod table;
-#[cfg(test)]
-mod tests;
 
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 use perjury_system_file::{Expression, RequestTemplate, SystemFile, is_true};
-use perjury_workloads::operations::{self, Kind};
 use serde_json::Value as Json;
 
 use crate::message::Response;
-use crate::protocol::{Exchange, Reply};
+use crate::protocol::{Exchange, Reply, conventions};
 
+pub use crate::purpose::Purpose;
 pub use forms::Forms;
 pub(crate) use forms::Sample;
 pub use offsets::Offsets;
@@ -80,61 +77,6 @@ impl Outcome {
     }
 }
 
-/// Why a request was sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(
-    missing_docs,
-    reason = "these are the kinds of operations, and the keys of a system file"
-)]
-pub enum Purpose {
-    Read,
-    Watch,
-    Write,
-    Delete,
-    Cas,
-    Txn,
-    Acquire,
-    Release,
-    Call,
-    /// `setup`, `init` or `renew_login`.
-    Setup,
-    /// A line of a fault or of `[membership]`.
-    Fault,
-    Ready,
-    Leader,
-    Version,
-    /// `integrity` or `replica_state`.
-    DataCheck,
-}
-
-impl Purpose {
-    /// The purpose of a key under `[client]`.
-    pub fn of_operation(system_file: &SystemFile, f: &str) -> Self {
-        let mut finals = system_file.workloads.iter().flat_map(|table| &table.finals);
-        match operations::find(f).map(|row| row.kind) {
-            Some(Kind::Read) => Purpose::Read,
-            Some(Kind::Watch) => Purpose::Watch,
-            Some(Kind::Write) => Purpose::Write,
-            Some(Kind::Delete) => Purpose::Delete,
-            Some(Kind::Cas) => Purpose::Cas,
-            Some(Kind::Txn) => Purpose::Txn,
-            Some(Kind::Acquire) => Purpose::Acquire,
-            Some(Kind::Release) => Purpose::Release,
-            None if finals.any(|name| name == f) => Purpose::Read,
-            _ => Purpose::Call,
-        }
-    }
-
-    fn reads(self) -> bool {
-        matches!(self, Purpose::Read | Purpose::Watch)
-    }
-
-    /// Whether its result is data, and not a yes or no.
-    fn returns_data(self) -> bool {
-        self.reads() || matches!(self, Purpose::Txn | Purpose::Call)
-    }
-}
-
 /// An outcome, and the name of the rule that gave it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision {
@@ -156,7 +98,7 @@ pub struct Rules<'a> {
     ok: Option<&'a Expression>,
     fail: Option<&'a Expression>,
     /// The expression that gives the result.
-    result: Option<&'a Expression>,
+    pub(crate) result: Option<&'a Expression>,
 }
 
 impl<'a> Rules<'a> {

@@ -438,7 +438,7 @@ impl Case<'_> {
         let is_document = reply.format == Format::Document;
         if let Some(expression) = self.rules.result {
             let name = if f.is_empty() { expression.source() } else { f };
-            if self.lacks_json() && expression.uses("json") {
+            if self.lacks_json() && expression.uses("json") && self.rules.purpose != Version {
                 return Err(format!("`{name}` did not return JSON: {}", self.summary()));
             }
             let value = expression

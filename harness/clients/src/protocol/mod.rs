@@ -3,6 +3,7 @@
 //! The system file classifies responses as successful, definitely failed or indeterminate, in the same way for all protocols. A
 //! protocol only identifies the requests that definitely had no effect.
 
+pub(crate) mod conventions;
 pub mod grpc;
 pub mod http;
 pub mod json;

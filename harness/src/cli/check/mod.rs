@@ -28,6 +28,7 @@ use perjury_checker::{Finding, Options, Value, Verdict};
 use perjury_engine::checks;
 use perjury_results::{RunFolder, TestRecord, VerdictRecord};
 use perjury_runner::exit;
+use perjury_verdict::responses::Responses;
 use perjury_verdict::{Checked, Observations, decide, redecide};
 use perjury_workloads::recorded::{Choices, WorkloadModel};
 use perjury_workloads::{Gap, GapKind};
@@ -438,22 +439,22 @@ impl<'a> CheckSettings<'a> {
             true => source::read_run(&run, &self.memory)?,
             false => Default::default(),
         };
+        let observations = run.observations().map_err(CommandError::from)?;
+        let responses = observations
+            .as_ref()
+            .map(|seen| seen.responses.clone())
+            .unwrap_or_default();
         if !is_as_promised {
             let args = stored::restore_options(&record, self.model, self.args.clone());
             let checked = match stored::restore_conventions(&record, &mut reading) {
                 Some(why) if self.model.is_none() => undecided(reading, &why),
-                _ => CheckSettings::new(&args)?.check_file(reading, notes)?,
+                _ => CheckSettings::new(&args)?.check_usual_responses(reading, notes, &responses)?,
             };
             let run = Some(run);
             return Ok(FileResult { run, ..checked });
         }
         let began = Instant::now();
         let environment = || environments::of_record(&record);
-        let observations = run.observations().map_err(CommandError::from)?;
-        let responses = observations
-            .as_ref()
-            .map(|seen| seen.responses.clone())
-            .unwrap_or_default();
         let mut history = match has_history {
             true => checks::check_run(
                 &*environment(),
@@ -494,6 +495,31 @@ impl<'a> CheckSettings<'a> {
             took: began.elapsed(),
             ..FileResult::default()
         })
+    }
+
+    /// Checks a run's history as a file. A violation has to remain without the operations that got unusual responses.
+    fn check_usual_responses(
+        &self,
+        reading: Reading,
+        notes: Notes,
+        responses: &Responses,
+    ) -> Result<FileResult, CheckError> {
+        let is_invalid =
+            |result: &FileResult| result.findings.iter().any(|one| one.verdict == Verdict::Invalid);
+        let usual = responses
+            .without_unusual(&reading.history)
+            .map(|history| Reading {
+                history,
+                ..reading.clone()
+            });
+        let all = self.check_file(reading, notes.clone())?;
+        let Some(usual) = usual.filter(|_| is_invalid(&all)) else {
+            return Ok(all);
+        };
+        let why = "the violation rests on unusual responses, which the run's observations.json lists";
+        Ok(Some(self.check_file(usual, notes)?)
+            .filter(is_invalid)
+            .unwrap_or_else(|| undecided(all.reading, why)))
     }
 
     /// Rejects the options that would have no effect on a stored run.

@@ -9,9 +9,9 @@ use serde_json::json;
 
 use super::CODES;
 use super::services::{self, Services};
-use crate::meaning::Purpose;
-use crate::meaning::conventions::{is_conventional, is_success};
+use crate::protocol::conventions::{is_conventional, is_success};
 use crate::protocol::validate;
+use crate::purpose::Purpose;
 use perjury_system_file::{Expression, LocatedTemplate, RequestTemplate, SystemFile, is_true, unprotect};
 
 /// Returns the lines and messages of all mistakes. The line is 0 if it is not known.

@@ -1,6 +1,8 @@
 //! The methods in the user's `.proto` files, and their messages as JSON.
 
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use prost_reflect::prost::Message;
 use prost_reflect::prost_types::UninterpretedOption;
@@ -39,6 +41,7 @@ impl Services {
             let file = locate(name)?;
             let above = file.ancestors().skip(1).map(Path::to_owned);
             let folders = Vec::from_iter(folders.iter().cloned().chain(above));
+            let missing = Rc::new(RefCell::new(Vec::new()));
             let compile = |is_lenient| {
                 let (name, file, folders) = (name.clone(), file.clone(), folders.clone());
                 let mut compiler = protox::Compiler::with_file_resolver(Sources {
@@ -46,6 +49,7 @@ impl Services {
                     file,
                     folders,
                     is_lenient,
+                    missing: Rc::clone(&missing),
                 });
                 compiler
                     .open_file(name)
@@ -54,7 +58,8 @@ impl Services {
             // Only the debug format has the line.
             let pool = compile(false).or_else(|error| match error.is_file_not_found() {
                 true => compile(true).map_err(|cause| {
-                    format!("{error:?}, and without it: {cause}\nhint: add its folder under [client]: proto_path = [\"third_party\"]")
+                    let missing = missing.borrow().join(", ");
+                    format!("{name}: {cause}; these imports were not found: {missing}\nhint: add the folder of the one that defines it under [client]: proto_path = [\"third_party\"]")
                 }),
                 false if error.file().is_none() => Err(error.to_string()),
                 false => Err(format!("{error:?}")),
@@ -125,6 +130,7 @@ struct Sources {
     folders: Vec<PathBuf>,
     /// Whether missing imports are empty, and custom options are ignored. No message depends on an option.
     is_lenient: bool,
+    missing: Rc<RefCell<Vec<String>>>,
 }
 
 impl FileResolver for Sources {
@@ -145,6 +151,7 @@ impl FileResolver for Sources {
                 .find(|path| path.is_file()),
         };
         if path.is_none() && self.is_lenient {
+            self.missing.borrow_mut().push(name.to_owned());
             return File::from_source(name, "");
         }
         let wrong = |why: &dyn std::fmt::Display| protox::Error::new(format!("cannot read {name}: {why}"));

@@ -114,7 +114,7 @@ fn a_missing_import_is_an_error_only_if_a_message_needs_it() {
         ("Rules a = 1;", false),
     ] {
         let source = format!(
-            "syntax = 'proto3'; import 'rules.proto'; option (all) = true; service S {{ rpc M(A) returns (A); }} message A {{ {field} }}"
+            "syntax = 'proto3'; import 'other.proto'; import 'rules.proto'; option (all) = true; service S {{ rpc M(A) returns (A); }} message A {{ {field} }}"
         );
         std::fs::write(folder.path().join("a.proto"), source).unwrap();
         let text = "[node]\nstart = 'x'\n[client]\nproto = 'a.proto'";

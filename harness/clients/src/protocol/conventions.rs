@@ -50,6 +50,9 @@ const WORDS_OF_ERRORS: [&str; 7] = [
     "unavailable",
 ];
 
+/// How much of a text is searched for them.
+const MAX_SEARCHED_CHARS: usize = 160;
+
 /// What one field says about the outcome.
 #[derive(PartialEq)]
 enum Signal {
@@ -156,8 +159,8 @@ pub(crate) fn is_missing(response: &Json) -> bool {
 }
 
 /// Whether text that no pattern matches is an error, and not a damaged result.
-pub(super) fn is_error_text(text: &str) -> bool {
-    let text = simplify(&abbreviate(text, super::MAX_QUOTED_CHARS));
+pub(crate) fn is_error_text(text: &str) -> bool {
+    let text = simplify(&abbreviate(text, MAX_SEARCHED_CHARS));
     WORDS_OF_ERRORS
         .iter()
         .chain(&["busy", "moved"])

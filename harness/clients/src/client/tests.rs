@@ -2,14 +2,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use super::super::client::TemplateClient;
 use perjury_workloads::kafka::COMPACTED;
 
 use super::*;
+use crate::meaning::*;
 use crate::message::{PRECONDITION, Request};
 use crate::protocol::secrets::Secrets;
 use crate::protocol::{Connection, Destination, Format, grpc};
-use perjury_system_file::OPERATIONS;
+use perjury_system_file::{Expression, OPERATIONS};
 
 fn http(status: i64, text: &str) -> Reply {
     crate::protocol::http::reply(status as u16, text.to_owned())
@@ -496,13 +496,12 @@ fn one_table_decides_for_every_purpose() {
         (Ready, false, "json.leader != 0", unavailable(), "error"),
         (Ready, false, "code == 'UNAVAILABLE'", unavailable(), "expression"),
         (Leader, false, "not json.hint", unavailable(), "error"),
+        (Version, false, "json.version or text", http(200, "v1"), "success"),
         (Version, false, "json.version", http(500, "{}"), "error"),
     ] {
         let result = Expression::parse(expression, false).ok();
-        let rules = Rules {
-            result: result.as_ref(),
-            ..Rules::of_line(&file, purpose, is_client)
-        };
+        let mut rules = Rules::of_line(&file, purpose, is_client);
+        rules.result = result.as_ref();
         let description = format!("{purpose:?} {expression}: {}", reply.summary_line(80));
         assert_eq!(
             rules.interpret(&Exchange::Answered(reply)).rule,
@@ -547,6 +546,8 @@ fn text_that_matches_no_pattern_is_unreadable_unless_it_is_an_error() {
 fn the_results_of_a_stream_are_joined() {
     for (f, messages, expected) in [
         ("read", "[]", "null"),
+        ("read", r#"[{"value":0}]"#, "0"),
+        ("members", r#"[{"value":5},{"value":0,"done":true}]"#, "[5]"),
         ("read", r#"[{"value":""},{"value":"5"}]"#, "5"),
         ("read", r#"[{"value":"5"},{"value":"6"}]"#, "unreadable"),
         ("read", r#"[{"value":"5"},{"value":"","success":false}]"#, "info"),
@@ -607,6 +608,35 @@ fn a_form_has_flags_and_codes_but_neither_data_nor_credentials() {
             r##"200 {"kv":[{"k":"#","v":…}],"rc":3}"##,
         ),
         ("read = 'GET /'", "41_abc", "200 …"),
+        ("read = 'GET /'", "10.0.0.2:80", "200 #"),
+        ("read = 'GET /'", r#""go away""#, r#"200 "go away""#),
+        (
+            "read = ['GET /', 'json.v']",
+            r#"{"v":"go away"}"#,
+            r#"200 {"v":"go away"}"#,
+        ),
+        (
+            "read = ['GET /', 'json.v']",
+            r#"{"v":"41_a c"}"#,
+            r#"200 {"v":…}"#,
+        ),
+        (
+            "read = ['GET /', 'json[key]']",
+            r#"{"k7":5,"up":true}"#,
+            r##"200 {"#":…,"up":true}"##,
+        ),
+        (
+            "read = ['GET /', 'json.v if json.rc == 0']",
+            r#"{"rc":3}"#,
+            r#"200 {"rc":3}"#,
+        ),
+        (write, "[1, 2]", "200 [*]"),
+        (write, "not me\nask him\n", "200 not me … ask him"),
+        (
+            &format!("{write}\nfail = 'json.away'"),
+            r#"{"away":false}"#,
+            r#"200 {"away":false}"#,
+        ),
         ("read = 'GET /'", "ask n2 at 10.0.0.2:80", "200 ask # at #"),
         (
             write,
@@ -644,4 +674,16 @@ fn a_form_has_flags_and_codes_but_neither_data_nor_credentials() {
     );
     let names = (0..5_000).map(|number| format!(r#"{{"field{number}":true}}"#));
     assert_eq!(forms(write, "write", names).len(), 500);
+}
+
+#[test]
+fn only_http_requests_are_split() {
+    assert_eq!(
+        split_requests("POST /a {\n}\n  POST /b"),
+        ["POST /a {\n}", "POST /b"]
+    );
+    assert_eq!(
+        split_requests("DELETE FROM a;\nDELETE FROM b"),
+        ["DELETE FROM a;\nDELETE FROM b"]
+    );
 }

@@ -460,11 +460,13 @@ fn messages_of(f: &str, reply: &Reply) -> Option<Vec<Reply>> {
 /// Interprets each message, and joins the results. Only a watch keeps those before an error.
 fn interpret_stream(rules: &Rules<'_>, f: &str, messages: Vec<Reply>) -> Decision {
     let (mut results, mut rule) = (Vec::new(), "empty");
+    // A closing message has the default of the value's type. No workload writes 0, but a counter may be 0.
+    let drops_zero = matches!(f, "members" | "dequeue" | "poll") || f == "read" && messages.len() > 1;
     for message in messages {
         let decision = rules.interpret(&Exchange::Answered(message));
         match decision.outcome {
             Outcome::Ok(Json::Array(more)) => results.extend(more),
-            Outcome::Ok(Json::Null) => {}
+            Outcome::Ok(one) if one.is_null() || drops_zero && one == 0 => {}
             Outcome::Ok(one) if f != WATCH => results.extend(Some(one).filter(|one| *one != "")),
             _ if f == WATCH && !results.is_empty() => break,
             _ => return decision,
@@ -502,18 +504,4 @@ fn split_requests(text: &str) -> Vec<String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_http_requests_are_split() {
-        assert_eq!(
-            split_requests("POST /a {\n}\n  POST /b"),
-            ["POST /a {\n}", "POST /b"]
-        );
-        assert_eq!(
-            split_requests("DELETE FROM a;\nDELETE FROM b"),
-            ["DELETE FROM a;\nDELETE FROM b"]
-        );
-    }
-}
+mod tests;
