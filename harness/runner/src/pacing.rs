@@ -172,8 +172,8 @@ impl Pacing {
                 GapKind::NoLeader,
                 "no leader could be inferred, so faults at the leader hit their fallback nodes. That takes one node that \
                  accepts writes while the others reject or redirect them; otherwise set `leader` under [node]",
-)
-})
+            )
+        })
     }
 
     fn take_step(&mut self, plan: &mut PlanContext<'_>, at_ms: u64) {

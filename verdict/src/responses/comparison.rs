@@ -67,6 +67,12 @@ fn is_comparable(one: &Form, other: &Form) -> bool {
     (&one.f, one.variant, one.meaning) == (&other.f, other.variant, other.meaning)
 }
 
+/// Whether it acknowledges with nothing but nulls, in any spelling.
+fn is_blank(group: &Group<'_>) -> bool {
+    let is_null = |(path, value): (&String, &Json)| value.is_null() || path == "text" && *value == "null";
+    group.form.meaning == Meaning::Done && !group.marks.is_empty() && group.marks.iter().all(is_null)
+}
+
 /// Whether a value could be a term, a node's number or a process id. So could a code.
 fn may_be_identity(value: &Json) -> bool {
     *value == VARIES || value.as_i64().or_else(|| value.as_str()?.parse().ok()) > Some(0)
@@ -346,7 +352,9 @@ impl<'a> Comparison<'a> {
     /// What makes a group unusual.
     fn differences<'g>(&'g self, group: &'g Group<'a>, is_alternative: bool) -> Vec<Difference<'g>> {
         let usual = self.reference(group, is_alternative);
-        let Some(usual) = usual.filter(|_| !group.form.is_declared) else {
+        let Some(usual) =
+            usual.filter(|usual| !(group.form.is_declared || is_blank(group) && is_blank(usual)))
+        else {
             return Vec::new();
         };
         let is_tested = |path: &str| {

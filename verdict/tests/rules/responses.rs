@@ -256,3 +256,10 @@ fn an_outage_before_the_first_write_does_not_make_its_form_the_usual_one() {
         r#"ok = "json.fine|default(true) == true and status != 404""#,
     );
 }
+
+#[test]
+fn null_and_an_object_of_nulls_are_the_same_acknowledgement() {
+    let mut steps = rounds(|_| json!({"previous": null}));
+    steps.extend([("write", json!(99), json!("null")), ("read", json!(30), found())]);
+    assert_eq!(verdict(&steps, false).outcome, RunOutcome::Invalid);
+}
