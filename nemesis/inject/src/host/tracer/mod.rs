@@ -3,13 +3,14 @@
 //! The tracer never detaches, so no breakpoint outlives it: if it dies, the kernel kills the traced processes. All calls must
 //! come from one thread.
 
+mod attach;
 mod breakpoints;
 mod go;
 mod image;
 mod origin;
 mod runtimes;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fs, io};
@@ -20,7 +21,7 @@ use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
 
 use super::failpoints::Failpoints;
-use super::{processes, returns, spawn, sys};
+use super::{processes, spawn, sys};
 use breakpoints::Breakpoints;
 
 /// The instruction `int3`.
@@ -32,12 +33,6 @@ const SCAN_INTERVALS: (Duration, Duration) = (Duration::from_millis(5), Duration
 /// How long a program runs without breakpoints, unless a fault needs them. Its start-up would hit thousands, which takes seconds
 /// on a busy machine.
 const START_UP: Duration = Duration::from_secs(1);
-
-const OPTIONS: Options = Options::PTRACE_O_EXITKILL
-    .union(Options::PTRACE_O_TRACECLONE)
-    .union(Options::PTRACE_O_TRACEFORK)
-    .union(Options::PTRACE_O_TRACEVFORK)
-    .union(Options::PTRACE_O_TRACEEXEC);
 
 #[derive(Debug)]
 pub(super) struct Tracer {
@@ -56,23 +51,7 @@ impl Tracer {
     /// Traces all descendants of this process, and those that they start.
     pub fn attach(failpoints: Arc<Failpoints>) -> io::Result<Self> {
         // No breakpoint is set before every thread is traced.
-        let mut traced = BTreeSet::new();
-        loop {
-            let all = processes::list_descendants(std::process::id())?.into_iter();
-            let threads = all.flat_map(|process| processes::list_threads(process).unwrap_or_default());
-            let new: Vec<i32> = threads.filter(|thread| traced.insert(*thread)).collect();
-            if new.is_empty() {
-                break;
-            }
-            for thread in new {
-                let pid = Pid::from_raw(thread);
-                let seized = seize(thread);
-                // This also succeeds for a thread that was traced from its start.
-                if ptrace::interrupt(pid).is_err() && !processes::has_exited(thread) {
-                    seized?;
-                }
-            }
-        }
+        attach::trace_descendants(std::process::id())?;
         let mut breakpoints = Breakpoints::default();
         if failpoints.is_armed() {
             breakpoints.enable();
@@ -179,18 +158,6 @@ impl Tracer {
             return Ok(());
         }
         sys::resume_traced(thread, 0)
-    }
-}
-
-/// Starts to trace a thread, once a shared disk no longer holds it.
-fn seize(thread: i32) -> nix::Result<()> {
-    loop {
-        let lock = returns::lock_release(thread);
-        match ptrace::seize(Pid::from_raw(thread), OPTIONS) {
-            Err(Errno::EPERM) if returns::is_held(thread) => drop(lock),
-            result => return result,
-        }
-        std::thread::sleep(Duration::from_micros(100));
     }
 }
 
