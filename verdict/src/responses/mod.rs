@@ -26,7 +26,7 @@ pub const DATA: &str = "…";
 /// Stands for the value of a field that keeps changing.
 pub const VARIES: &str = "*";
 
-/// Stands for a number, an ID or a key in a text.
+/// Stands for a number, an ID or a key in a string.
 pub const MASK: &str = "#";
 
 /// A counterexample quotes at most this many responses.

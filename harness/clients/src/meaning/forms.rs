@@ -245,7 +245,7 @@ fn is_login(name: &str) -> bool {
     is_secret_name(name) || name.to_ascii_lowercase().contains("session")
 }
 
-/// Whether a text is a word in capitals.
+/// Whether a string is a word in capitals.
 fn is_code(text: &str) -> bool {
     text.starts_with(char::is_uppercase)
         && text
@@ -253,7 +253,7 @@ fn is_code(text: &str) -> bool {
             .all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'))
 }
 
-/// Whether a text in the place of a value looks like a message or a redirect, and not like a damaged value or an ID.
+/// Whether a string in the place of a value looks like a message or a redirect, and not like a damaged value or an ID.
 fn may_be_rejection(text: &str) -> bool {
     let is_printable = || {
         text.bytes()
@@ -349,7 +349,7 @@ impl Outliner<'_> {
         }
     }
 
-    /// The start of a text, without credentials, keys, numbers, IDs and padded values.
+    /// The start of a string, without credentials, keys, numbers, IDs and padded values.
     fn mask(&self, text: &str) -> String {
         static NUMBERS: LazyLock<Regex> = LazyLock::new(|| {
             let number = r"(?:[0-9]+_[[:word:]]*|[[:alnum:]]*[0-9][[:alnum:]]*|#)";

@@ -50,7 +50,7 @@ const WORDS_OF_ERRORS: [&str; 7] = [
     "unavailable",
 ];
 
-/// How much of a text is searched for them.
+/// How much of a string is searched for them.
 const MAX_SEARCHED_CHARS: usize = 160;
 
 /// What one field says about the outcome.
