@@ -1,5 +1,6 @@
 //! Formatting of numbers, times and operations, shared by the terminal, JUnit and the report.
 
+use perjury_checker::history::ACKNOWLEDGED;
 pub(crate) use perjury_checker::words::{
     capitalize, common_prefix_length, describe_call, duration, join_with_and, observed_value, sanitize,
     truncate,
@@ -64,6 +65,7 @@ pub(crate) fn describe_result(operation: &Operation, limit: usize, alike: usize)
             {
                 "ok".to_owned()
             }
+            Function::Other(_) if completion.value == ACKNOWLEDGED.into() => "ok".to_owned(),
             Function::Read | Function::Txn | Function::Other(_) => {
                 format!("→ {}", observed_value(&completion.value, limit, alike))
             }
@@ -77,7 +79,7 @@ pub(crate) fn describe_result(operation: &Operation, limit: usize, alike: usize)
         },
         Outcome::Fail if operation.precondition_failed() => match &completion.observed {
             Some(observed) => format!("differs: {}", observed_value(observed, limit, alike)),
-            None if matches!(kind(), Some(Kind::Acquire | Kind::Release)) => "rejected".to_owned(),
+            None if operation.f != Function::Cas => "rejected".to_owned(),
             None => "differs".to_owned(),
         },
         Outcome::Fail => "failed".to_owned(),

@@ -113,6 +113,7 @@ pub fn decide(run: &Observations, mut checked: Checked) -> Summary {
     let has_explanation = run.interrupted
         || !run.harness_errors.is_empty()
         || !run.failures.is_empty()
+        || summary.coverage.gap_kinds.contains(&GapKind::WrongModel)
         || run.coverage.gap_kinds.contains(&GapKind::FaultNotUndone);
     if run.test.is_external && !has_explanation {
         summary.require(run, true);

@@ -165,4 +165,6 @@ pub enum DoubtKind {
     DoubtfulImage,
     NotRepeated,
     ExpiredLogin,
+    WrongModel,
+    SharedObjects,
 }

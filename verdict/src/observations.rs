@@ -132,6 +132,9 @@ pub struct TestFacts {
     pub reads_may_block: bool,
     /// Whether the user defined the operations, so that it is not known which of them may be rejected.
     pub has_own_operations: bool,
+    /// Whether a model in the system file checks them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_model: bool,
     /// Whether the system does not claim to recover.
     pub is_safety_only: bool,
     /// Whether it is a recording or a restart for crash states, which is too short to reach every assertion.

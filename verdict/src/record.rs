@@ -323,6 +323,8 @@ pub enum ExcuseKind {
     NeedsReboot,
     UnusualResponses,
     SharedSlots,
+    WrongModel,
+    SharedObjects,
     OldMessages,
     IncompleteImage,
     DoubtfulImage,

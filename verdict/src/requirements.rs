@@ -3,6 +3,7 @@
 use perjury_nemesis::Node;
 use perjury_workloads::GapKind;
 
+use crate::incident::DoubtKind;
 use crate::observations::Observations;
 use crate::requests::{Ending, Exchange, Stage};
 use crate::words::{count, plural};
@@ -23,7 +24,16 @@ pub(crate) struct Requirement {
     pub missing: fn(&Observations) -> Vec<String>,
 }
 
-pub(crate) static REQUIREMENTS: [Requirement; 11] = [
+pub(crate) static REQUIREMENTS: [Requirement; 12] = [
+    Requirement {
+        needs: "A model agreed with the system while calls were made one at a time.",
+        gap: GapKind::WrongModel,
+        needs_complete_run: false,
+        missing: |run| {
+            let doubts = run.doubts.iter().filter(|one| one.kind == DoubtKind::WrongModel);
+            doubts.map(|one| one.message.clone()).collect()
+        },
+    },
     Requirement {
         needs: "At most about a tenth of a function's responses are unreadable, and none because of a mistake in the system file.",
         gap: GapKind::UnreadableResponses,

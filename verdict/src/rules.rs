@@ -185,7 +185,7 @@ static INCIDENT_EXCUSES: [Excuse; 9] = [
 ];
 
 /// The rules for all other failures. The first that applies is used.
-static EXCUSES: [Excuse; 30] = [
+static EXCUSES: [Excuse; 32] = [
     Excuse {
         kind: ExcuseKind::SafetyOnly,
         covers: &[NotReady, Probe, FinalReads, LastWrite],
@@ -221,6 +221,25 @@ static EXCUSES: [Excuse; 30] = [
         when: "A node could not start on an image for a reason that a reboot removes, such as a port or a process id that is in use.",
         effect: Effect::RecordedHarnessError,
         applies: |it| it.doubt(DoubtKind::NeedsReboot),
+    },
+    Excuse {
+        kind: ExcuseKind::WrongModel,
+        covers: &[Anomaly],
+        when: "A [model](models.md#your-own-models) disagreed with the system while calls were made one at a time.",
+        effect: Effect::Gap(GapKind::WrongModel),
+        applies: |it| {
+            reason(
+                it.doubt(DoubtKind::WrongModel).is_some(),
+                "the model may be wrong",
+            )
+        },
+    },
+    Excuse {
+        kind: ExcuseKind::SharedObjects,
+        covers: &[Anomaly],
+        when: "`create` kept the same values for the first two keys.",
+        effect: Effect::Gap(GapKind::WrongModel),
+        applies: |it| it.doubt(DoubtKind::SharedObjects),
     },
     Excuse {
         kind: ExcuseKind::UnusualResponses,
@@ -474,11 +493,16 @@ static EXCUSES: [Excuse; 30] = [
     Excuse {
         kind: ExcuseKind::LegalRejection,
         covers: &[LastWrite],
-        when: "A precondition failed, or an operation of your own workload definitely failed.",
+        when: "A precondition failed, or an operation of your own workload definitely failed or got a status from 400 to 499. In a run without faults, 404 counts for any workload.",
         effect: NOT_SHOWN,
         applies: |it| {
             let is_legal = |one: &Exchange| {
-                one.ending == Ending::Mismatch || one.ending == Ending::Fail && it.run.test.has_own_operations
+                let is_own = it.run.test.has_own_operations;
+                // The stock may be sold out, or the keys may have outrun the rows that `setup` created.
+                let is_exhausted = one.status().is_some_and(|status| {
+                    is_own && status / 100 == 4 || status == 404 && it.run.coverage.faults.is_empty()
+                });
+                one.ending == Ending::Mismatch || one.ending == Ending::Fail && is_own || is_exhausted
             };
             reason(it.last_attempts().any(is_legal), "that may be a legal response")
         },

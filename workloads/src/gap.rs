@@ -24,7 +24,11 @@ impl GapKind {
     pub fn is_suspicious(self) -> bool {
         matches!(
             self,
-            Self::FailedKeyTrial | Self::LastingErrors | Self::StrayValue | Self::MostlyFailing
+            Self::FailedKeyTrial
+                | Self::LastingErrors
+                | Self::StrayValue
+                | Self::MostlyFailing
+                | Self::WrongModel
         )
     }
 }
@@ -83,6 +87,8 @@ pub enum GapKind {
     CrashStatesNotChecked,
     /// A restart on a crash state ended before it had written to the system and restarted it again.
     IncompleteRestart,
+    /// A model has an error, disagrees with the system without concurrency, or does not get separate objects.
+    WrongModel,
     /// A kind that a later version wrote.
     #[serde(other)]
     Other,

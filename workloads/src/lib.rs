@@ -60,6 +60,6 @@ pub use options::Options;
 pub use perjury_checker::anomaly::{Anomaly, AnomalyKind};
 pub use signature::{crash_position, crash_signature, signature_of, signature_of_report};
 pub use workload::{
-    Call, Coverage, CrashStateCounts, Failovers, FailpointCounts, FaultCounts, MinimumCoverage,
-    OutcomeCounts, Workload, is_write,
+    Call, Coverage, CrashStateCounts, Failovers, FailpointCounts, FaultCounts, MAX_ROUND, MinimumCoverage,
+    OutcomeCounts, Rounds, Updates, Workload, is_write,
 };

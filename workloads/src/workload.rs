@@ -1,6 +1,7 @@
 //! The [`Workload`] trait, and the types for calls and coverage.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use perjury_checker::anomaly::{self, Classified};
 use perjury_checker::linearizability::Watch;
@@ -59,6 +60,58 @@ fn is_read(word: &Value) -> bool {
     matches!(word, Value::Text(name) if matches!(&**name, "read" | "r"))
 }
 
+/// Which operations write. By default, that follows from their names.
+#[derive(Clone, Debug, Default)]
+pub struct Updates(Option<Arc<[String]>>);
+
+impl Updates {
+    /// Exactly the operations with these names.
+    pub fn named<'a>(names: impl Iterator<Item = &'a str>) -> Self {
+        Updates(Some(names.map(str::to_owned).collect()))
+    }
+
+    /// Whether an operation with this function and argument writes.
+    pub fn includes(&self, f: &Function, argument: &Value) -> bool {
+        self.declares(f).unwrap_or_else(|| is_write(f, argument))
+    }
+
+    /// Whether some operations with this function may change the store's state.
+    pub fn may_include(&self, f: &Function) -> bool {
+        self.declares(f).unwrap_or(*f != Function::Read)
+    }
+
+    fn declares(&self, f: &Function) -> Option<bool> {
+        // A stored checkpoint has `write` for `put`.
+        Some(
+            self.0
+                .as_ref()?
+                .iter()
+                .any(|name| name == f.name() || Function::from(name.as_str()) == *f),
+        )
+    }
+}
+
+/// The most calls in a round.
+pub const MAX_ROUND: usize = 4;
+
+/// A workload that begins with calls one at a time, and then releases several at once.
+pub trait Rounds {
+    /// The next call before the main phase, once the last one has completed. `None` ends the opening.
+    ///
+    /// # Errors
+    /// If a result was not the expected one, which ends the test.
+    fn opening_call(&mut self, is_late: bool, rng: &mut ChaCha8Rng) -> Result<Option<Call>, String>;
+
+    /// Calls for at most this many clients. There are none while all objects are busy.
+    fn round(&mut self, clients: usize, now_ns: u64, has_fault: bool, rng: &mut ChaCha8Rng) -> Vec<Call>;
+
+    /// An update that a healthy system accepts, unless the workload [can run out](Self::can_run_out).
+    fn fresh_update(&mut self, rng: &mut ChaCha8Rng) -> Call;
+
+    /// Whether there are no new objects, so that the system may rightly refuse every update.
+    fn can_run_out(&self) -> bool;
+}
+
 /// A generator of operations, with the checkers for the resulting history. It is deterministic: the same seed and the same
 /// completions in the same order give the same calls.
 pub trait Workload: Send {
@@ -67,6 +120,16 @@ pub trait Workload: Send {
 
     /// The next call of client `client` (0-based; there are as many as the concurrency) in the main phase.
     fn next(&mut self, client: usize, rng: &mut ChaCha8Rng) -> Call;
+
+    /// Set if the main phase has rounds instead of single calls.
+    fn rounds(&mut self) -> Option<&mut dyn Rounds> {
+        None
+    }
+
+    /// Which of its operations write.
+    fn updates(&self) -> Updates {
+        Updates::default()
+    }
 
     /// Reports a completed operation. Most workloads generate calls independently of earlier results.
     fn on_completed(&mut self, _operation: &Operation) {}

@@ -45,12 +45,18 @@ pub(super) fn known_function(name: &str) -> Option<Function> {
     is_known.then_some(f)
 }
 
+/// Finds a function by its name.
+type Functions<'f> = &'f dyn Fn(&str) -> Option<Function>;
+
 /// Splits `[FUNCTION.]WORD`.
-pub(super) fn split_scope(text: &str) -> Result<(Option<Function>, &str), String> {
+pub(super) fn split_scope<'t>(
+    text: &'t str,
+    function: Functions,
+) -> Result<(Option<Function>, &'t str), String> {
     let Some((name, word)) = text.trim().split_once('.') else {
         return Ok((None, text.trim()));
     };
-    match known_function(name) {
+    match function(name) {
         None => Err(format!(
             "unknown function {}; expected one such as read, write or cas",
             quote(name)
@@ -68,21 +74,22 @@ pub(super) fn is_zero(datum: Datum) -> bool {
 }
 
 impl Mark {
-    pub fn parse(text: &str) -> Result<Mark, String> {
+    pub fn parse(text: &str, function: Functions) -> Result<Mark, String> {
         const SYNTAX: &str = "expected MEANING:PATH or MEANING:PATH=VALUE, as in absent:found=false";
         let (meaning, condition) = text.split_once(':').ok_or(SYNTAX)?;
-        let (scope, meaning) = split_scope(meaning)?;
+        let (scope, meaning) = split_scope(meaning, function)?;
         let meaning = match meaning {
             "ok" => Meaning::Outcome(Signal::Ok),
             "fail" => Meaning::Outcome(Signal::Fail),
             "info" | "timeout" => Meaning::Outcome(Signal::Info),
             "absent" | "not-found" => Meaning::Outcome(Signal::Absent),
-            "mismatch" => Meaning::Outcome(Signal::Mismatch),
+            "mismatch" | "refused" => Meaning::Outcome(Signal::Mismatch),
             "invoke" if scope.is_some() => return Err("invoke cannot be limited to a function".to_owned()),
             "invoke" => Meaning::Invoke,
             "skip" => Meaning::Skip,
-            name => Meaning::Function(known_function(name).ok_or_else(|| {
-                let expected = "ok, fail, info, absent, mismatch, invoke, skip, or a function such as read";
+            name => Meaning::Function(function(name).ok_or_else(|| {
+                let expected =
+                    "ok, fail, info, absent, mismatch, refused, invoke, skip, or a function such as read";
                 format!("unknown meaning {}; expected one of: {expected}", quote(name))
             })?),
         };

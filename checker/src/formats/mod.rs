@@ -70,11 +70,15 @@ pub use jsonl::{mark_as_own, write_event};
 pub(crate) use mapped::reports_absent_key;
 #[doc(hidden)]
 pub use mapped::{Draft, ReadContext};
+#[doc(hidden)]
+pub use options::OwnOperation;
 pub use options::{Notes, ReadOptions};
 pub use order::Order;
 #[doc(hidden)]
 pub use reading::open_in_context;
 pub use reading::{Keys, Reading, open, open_with};
+#[doc(hidden)]
+pub use record::parse_function;
 pub use released::{Format, read};
 pub use write::Unwritable;
 
@@ -272,6 +276,14 @@ impl FileFormat {
     fn reject_fields(self, options: &ReadOptions) -> Result<(), FormatError> {
         if !options.names_fields() {
             return Ok(());
+        }
+        if !options.own_operations.is_empty() {
+            let problem = format!("the format {self} cannot be checked with a model in a file");
+            return Err(FormatError::new(
+                1,
+                problem,
+                "pass the history as EDN, JSON or CSV",
+            ));
         }
         let problem = format!("the format {self} has fixed fields");
         Err(FormatError::new(

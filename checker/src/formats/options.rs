@@ -6,7 +6,8 @@ use serde::Serialize;
 
 use super::FileFormat;
 use super::fields::Role;
-use super::marks::{Mark, Meaning, Signal, split_scope};
+use super::marks::{Mark, Meaning, Signal, known_function, split_scope};
+use super::record::parse_function;
 use super::values::quote;
 use crate::history::{Function, Value};
 
@@ -32,6 +33,12 @@ pub struct ReadOptions {
     /// Whether Perjury saved the file after interpreting it, so that `precondition-failed` is certain.
     #[doc(hidden)]
     pub is_stored: bool,
+    /// The operations of a user's model, which replace the usual functions. They have to be set before any mapping.
+    #[doc(hidden)]
+    pub own_operations: Vec<OwnOperation>,
+    /// For those: whether each value is a pair of a key and the rest.
+    #[doc(hidden)]
+    pub has_keys_in_values: bool,
     pub(super) mapped: Vec<(Role, String)>,
     pub(super) ignored: Vec<String>,
     /// The fields that have a role for one function only.
@@ -40,6 +47,19 @@ pub struct ReadOptions {
     pub(super) lists: Vec<String>,
     /// The paths that the file must have, each after the option that names it.
     pub(super) required: Vec<(String, String)>,
+}
+
+/// An operation of a user's model.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names explain the other fields")]
+pub struct OwnOperation {
+    pub name: String,
+    pub arguments: Vec<String>,
+    /// The arguments that a record may lack.
+    pub optional: Vec<String>,
+    pub has_result: bool,
+    /// The fields of the result that are checked, unless all of it is.
+    pub result_fields: Vec<String>,
 }
 
 impl ReadOptions {
@@ -60,7 +80,7 @@ impl ReadOptions {
     /// Fails if the role is unknown, or the field already has another role.
     pub fn map_field(&mut self, role: &str, name: &str) -> Result<(), String> {
         let option = format!("--field {role}={name}");
-        let (scope, role) = split_scope(role)?;
+        let (scope, role) = split_scope(role, &|name| self.function(name))?;
         let Some(role) = Role::named(role.trim()) else {
             let roles = Role::MAPPABLE.map(Role::name).join(", ");
             return Err(format!("unknown role {}; expected one of: {roles}", quote(role)));
@@ -90,7 +110,7 @@ impl ReadOptions {
     /// # Errors
     /// Fails if the mark is malformed.
     pub fn mark(&mut self, mark: &str) -> Result<(), String> {
-        let parsed = Mark::parse(mark)?;
+        let parsed = Mark::parse(mark, &|name| self.function(name))?;
         // A recorder that omits `"swapped": false` has no such field until a comparison succeeds.
         if parsed.meaning != Meaning::Outcome(Signal::Mismatch) {
             self.required
@@ -98,6 +118,14 @@ impl ReadOptions {
         }
         self.marks.push(parsed);
         Ok(())
+    }
+
+    fn function(&self, name: &str) -> Option<Function> {
+        let is_own = self
+            .own_operations
+            .iter()
+            .any(|own| own.name.eq_ignore_ascii_case(name));
+        known_function(name).or(is_own.then(|| parse_function(&name.into())))
     }
 
     /// Takes the records from the list at this path in the file's one object. `*` stands for any name or position.
@@ -132,7 +160,11 @@ impl ReadOptions {
     pub(super) fn describes_layout(&self) -> bool {
         let has_paths = self.paths().any(|path| path.contains('.'));
         let has_rules = !self.scoped.is_empty() || !self.marks.is_empty() || !self.lists.is_empty();
-        has_paths || has_rules || self.maps(Role::Status) || self.maps(Role::Duration)
+        has_paths
+            || has_rules
+            || !self.own_operations.is_empty()
+            || self.maps(Role::Status)
+            || self.maps(Role::Duration)
     }
 
     /// The paths that are mapped or marked.

@@ -386,7 +386,7 @@ pub(super) fn normalize_name(name: &Arc<str>) -> Arc<str> {
 }
 
 /// Parses a function name, ignoring case and accepting common aliases.
-pub(super) fn parse_function(name: &Arc<str>) -> Function {
+pub fn parse_function(name: &Arc<str>) -> Function {
     let name = normalize_name(name);
     match &*name {
         "set" => Function::Write,

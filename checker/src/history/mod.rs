@@ -300,6 +300,10 @@ pub enum EventKind {
 /// The `error` of a compare-and-set whose comparison failed. Unlike other failures, it constrains the state.
 pub const PRECONDITION_FAILED: &str = "precondition-failed";
 
+/// The result of an operation whose model needs none.
+#[doc(hidden)]
+pub const ACKNOWLEDGED: &str = "ok";
+
 /// One line of a history, in real-time order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {

@@ -3,8 +3,10 @@
 mod operations;
 mod values;
 
-pub(crate) use operations::{Precision, describe_operations, is_account_of, name_operation};
-pub use operations::{Predicate, Timing, describe_call, describe_operation, error_suffix, predicate};
+pub(crate) use operations::{Precision, is_account_of, name_operation};
+pub use operations::{
+    Predicate, Timing, describe_call, describe_operation, describe_operations, error_suffix, predicate,
+};
 pub use values::{
     abridge, common_prefix_length, is_unprintable, observed_value, sanitize, sanitize_lines, short_value,
     truncate,

@@ -2,7 +2,7 @@
 
 use super::duration;
 use super::values::{LONGEST, observed_value, sanitize, short_value, truncate};
-use crate::history::{Function, Moment, Operation, Outcome, Value};
+use crate::history::{ACKNOWLEDGED, Function, Moment, Operation, Outcome, Value};
 
 /// Describes an operation for a counterexample: `Process 3 read x through n1 (4.2990 s – 4.3050 s); it returned 4.`
 pub fn describe_operation(operation: &Operation) -> String {
@@ -10,7 +10,7 @@ pub fn describe_operation(operation: &Operation) -> String {
 }
 
 /// One sentence per operation, with enough decimal places to show the order of all their times.
-pub(crate) fn describe_operations<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> Vec<String> {
+pub fn describe_operations<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> Vec<String> {
     let operations: Vec<&Operation> = operations.into_iter().collect();
     let precision = Precision::of(operations.iter().copied());
     let describe = |operation| precision.describe_operation(operation);
@@ -138,6 +138,10 @@ fn predicate_with(operation: &Operation, window: Option<Precision>, alike: usize
     let to = key.as_ref().map(|key| format!(" to {key}")).unwrap_or_default();
     let argument = observed_value(&operation.argument, LONGEST, 0);
     let completion = &operation.completion;
+    let called = || {
+        let object = key.as_ref().map(|key| format!(" on {key}")).unwrap_or_default();
+        format!("called {}{object}", describe_call(operation, LONGEST))
+    };
     let asked = match (&operation.f, &operation.argument) {
         (Function::Read, _) => format!("read{on}"),
         (Function::Write, _) => format!("wrote {argument}{to}"),
@@ -154,6 +158,7 @@ fn predicate_with(operation: &Operation, window: Option<Precision>, alike: usize
         (Function::Other(name), Value::List(steps)) if &**name == "log_txn" && steps.len() <= 4 => {
             format!("ran the transaction {}", describe_call(operation, LONGEST))
         }
+        (Function::Other(_), Value::List(_)) => called(),
         (Function::Other(name), _) if &**name == "enqueue" => format!("enqueued {argument}{to}"),
         (Function::Other(name), _) if &**name == "push" => format!("pushed {argument}{to}"),
         (Function::Other(name), Value::Nil) if &**name == "dequeue" && key.is_some() => {
@@ -165,9 +170,9 @@ fn predicate_with(operation: &Operation, window: Option<Precision>, alike: usize
             "watch" => format!("watched{on} from revision {argument}"),
             "acquire" => format!("asked for the lock{on} as holder {argument}"),
             "release" => format!("released the lock{on} as holder {argument}"),
-            _ => format!("called {}{on}", describe_call(operation, LONGEST)),
+            _ => called(),
         },
-        _ => format!("called {}{on}", describe_call(operation, LONGEST)),
+        _ => called(),
     };
     let node = completion.node.as_ref().or(operation.node.as_ref());
     let through = node
@@ -203,7 +208,9 @@ fn predicate_with(operation: &Operation, window: Option<Precision>, alike: usize
         Outcome::Fail if operation.precondition_failed() => match &completion.observed {
             Some(observed) => return saw(&format!("rejected{after}: it saw"), observed, ""),
             None if operation.f == Function::Cas => format!("rejected{after}: the value differed"),
-            None if operation.f.name() == "release" => format!("rejected{after}: it no longer held the lock"),
+            None if operation.f.name() == "release" && !matches!(operation.argument, Value::List(_)) => {
+                format!("rejected{after}: it no longer held the lock")
+            }
             None => format!("rejected{after}: its precondition did not hold"),
         },
         Outcome::Fail => format!("definitely failed{after}{}", error_suffix(operation)),
@@ -242,6 +249,7 @@ fn returns_value(operation: &Operation) -> bool {
                 && operation.completion.value != operation.argument
         }
         Function::Other(name) => match &**name {
+            _ if operation.completion.value == ACKNOWLEDGED.into() => false,
             "dequeue" | "pop" | "send" => true,
             "enqueue" | "acquire" | "release" if operation.completion.value == Value::Nil => false,
             "acquire" if operation.key.is_some() => true,
@@ -279,6 +287,12 @@ pub fn describe_call(operation: &Operation, limit: usize) -> String {
             )
         }
         (Function::Other(name), Value::Nil) => sanitize(name, 24),
+        (Function::Other(name), Value::List(all))
+            if all.len() <= 4 && !all.iter().any(|one| matches!(one, Value::List(_))) =>
+        {
+            let all = Vec::from_iter(all.iter().map(Value::to_string));
+            format!("{}({})", sanitize(name, 24), truncate(&all.join(", "), limit))
+        }
         (Function::Other(name), _) => format!("{} {}", sanitize(name, 24), truncate(argument, limit)),
         (f, Value::Nil) => f.name().to_owned(),
         (f, _) => format!("{f} {}", truncate(argument, limit)),

@@ -62,6 +62,12 @@ pub struct Request {
     /// The value that it then writes.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub new: Value,
+    /// For a model's operation: the arguments by their names. `value` lists them too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub args: Option<serde_json::Map<String, Value>>,
+    /// What `create` returned for the key.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub object: Value,
     /// How long the client waits.
     pub timeout_ms: u64,
     /// How long a `watch` listens.

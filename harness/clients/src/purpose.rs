@@ -33,6 +33,13 @@ pub enum Purpose {
 impl Purpose {
     /// The purpose of a key under `[client]`.
     pub fn of_operation(system_file: &SystemFile, f: &str) -> Self {
+        if let Some(operation) = system_file.modelled(f) {
+            return if operation.is_read() {
+                Purpose::Read
+            } else {
+                Purpose::Call
+            };
+        }
         let mut finals = system_file.workloads.iter().flat_map(|table| &table.finals);
         match operations::find(f).map(|row| row.kind) {
             Some(Kind::Read) => Purpose::Read,

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::{Finding, History};
 use perjury_disk::CrashState;
+use perjury_model::Model;
 use perjury_nemesis::{FaultSort, Nemesis};
 use perjury_results::TestRecord;
 use perjury_runner::{Action, FinishedTest, Notice, Phase, Runner};
@@ -85,6 +87,11 @@ pub trait Environment {
         options: perjury_workloads::Options,
     ) -> Result<Box<dyn Workload>> {
         perjury_workloads::build(&record.workload, &options).map_err(Error::usage)
+    }
+
+    /// The user's model, if the record's workload has one.
+    fn model(&self, _record: &TestRecord) -> Option<Arc<Model>> {
+        None
     }
 
     /// The options of the record's workload, with those that the system's settings decide.

@@ -1,10 +1,13 @@
 //! The header of a run's history. It says how the history is checked, so that a copy gets the same findings anywhere.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use perjury_checker::anomaly::Classified;
 use perjury_checker::quorum::Promise;
+use perjury_checker::recorded::finals;
 use perjury_checker::{History, Options as CheckOptions};
+use perjury_model::Model;
 use perjury_results::TestRecord;
 use perjury_workloads::{NamedWorkload, Options, Property};
 use serde::{Deserialize, Serialize};
@@ -34,6 +37,9 @@ pub(crate) struct Header {
 impl Header {
     /// The header for a run, as JSON; none if only the system's own program can check its workload.
     pub(crate) fn json_of(environment: &dyn Environment, record: &TestRecord) -> Option<String> {
+        if let Some(model) = environment.model(record) {
+            return Some(header_of_model(&model));
+        }
         let workload = perjury_workloads::find(&record.workload)?;
         let options = checks::workload_options(environment, record).ok()?;
         let properties = Property::ALL
@@ -72,6 +78,25 @@ impl Header {
     }
 }
 
+/// The header of a history that a user's model checks.
+#[derive(Serialize, Deserialize)]
+struct ModelHeader {
+    workload: String,
+    file: String,
+    /// The model's lines of that file.
+    model: String,
+}
+
+/// The header that holds a model, as JSON.
+pub fn header_of_model(model: &Model) -> String {
+    let header = ModelHeader {
+        workload: model.name.clone(),
+        file: model.file.clone(),
+        model: model.text.clone(),
+    };
+    serde_json::json!(header).to_string()
+}
+
 /// Checks a history as its header says. Returns the name of the workload too.
 ///
 /// # Errors
@@ -80,11 +105,28 @@ pub fn check_by_header(
     json: &str,
     history: &History,
     options: &CheckOptions,
-) -> Result<(&'static str, Vec<Classified>), String> {
+) -> Result<(String, Vec<Classified>), String> {
+    if let Ok(ModelHeader {
+        workload,
+        file,
+        model,
+    }) = serde_json::from_str(json)
+    {
+        let mut models = perjury_model::parse(&file, &model)
+            .map_err(|mistake| mistake.message)?
+            .into_iter();
+        let model = models
+            .find(|model| model.name == workload)
+            .ok_or("it lacks its model")?;
+        return Ok((workload, vec![Arc::new(model).check(history, options)]));
+    }
     let header: Header = serde_json::from_str(json).map_err(|error| error.to_string())?;
     let (workload, settings) = header.resolve()?;
     let findings = checks::check_workload(&*workload.make(&settings), history, options, header.declared);
-    Ok((workload.name, findings))
+    let findings = findings
+        .into_iter()
+        .map(|one| finals::require_update(one, history, 0));
+    Ok((workload.name.to_owned(), findings.collect()))
 }
 
 /// Longer than any run, and short enough for arithmetic in nanoseconds.

@@ -38,7 +38,7 @@ pub use error::{Error, Result, StartError};
 pub use events::{Event, Events};
 pub use executed::{ExecutedTest, NodeData, data_limit_mb};
 pub use expect::{Expectation, validate_isolation};
-pub use header::check_by_header;
+pub use header::{check_by_header, header_of_model};
 pub use perjury_workloads::Guarantee;
 pub use plan::plan;
 pub use profile::Profile;

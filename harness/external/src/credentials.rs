@@ -31,8 +31,9 @@ pub fn redact(record: &TestRecord) -> TestRecord {
     stored.text = secrets.redact(&system_file.text);
     // `check` reads custom workloads from the stored text.
     let is_intact = stored.text == system_file.text
-        || parse(stored, &stored.text, &record.settings)
-            .is_some_and(|read| workloads(&read) == workloads(&system_file));
+        || parse(stored, &stored.text, &record.settings).is_some_and(|read| {
+            workloads(&read) == workloads(&system_file) && models(&read) == models(&system_file)
+        });
     if !is_intact {
         stored.text = secrets.redact_sparingly(&system_file.text);
     }
@@ -41,6 +42,10 @@ pub fn redact(record: &TestRecord) -> TestRecord {
         None => record.command = secrets.redact(&record.command),
     }
     record
+}
+
+fn models(system_file: &SystemFile) -> Option<&str> {
+    Some(&system_file.models.first()?.text)
 }
 
 fn workloads(system_file: &SystemFile) -> Vec<(&String, &[String], &[String])> {

@@ -58,13 +58,7 @@ fn supports_step(
 
 /// The workloads that the file allows and that can check the expected guarantee, strictest first.
 fn candidates(system_file: &SystemFile, expected: Expectation) -> Vec<&str> {
-    let own = system_file
-        .workloads
-        .iter()
-        .filter(|table| !table.operations.is_empty());
-    let names = workloads::USUAL
-        .into_iter()
-        .chain(own.map(|table| table.name.as_str()));
+    let names = workloads::USUAL.into_iter().chain(system_file.own_workloads());
     let is_usable = |name: &&str| {
         workloads::serves_workload(system_file, name)
             && workloads::choose_workload(system_file, Some(name), expected).is_ok()
@@ -84,7 +78,11 @@ pub fn default_workload<'a>(
 ) -> Result<&'a str> {
     let default = workloads::choose_workload(system_file, None, expected)?;
     let is_implied = expected.isolation.is_some() || expected.property.is_some();
-    if system_file.clients.driver.is_none() || system_file.clients.embedded || is_implied {
+    if system_file.clients.driver.is_none()
+        || system_file.clients.embedded
+        || is_implied
+        || system_file.model(default).is_some()
+    {
         return Ok(default);
     }
     // If the driver does not start, the run reports that and keeps its log.

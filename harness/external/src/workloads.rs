@@ -1,8 +1,14 @@
 //! Chooses the workload of an external system by the operations that its file has.
 
+use std::sync::Arc;
+
+use perjury_checker::quorum::Promise;
 use perjury_engine::{Error, Expectation, Result, validate_isolation};
+use perjury_model::ModelWorkload;
 use perjury_results::implied_promise;
-use perjury_workloads::{Guarantees, Needs, Property, UnknownWorkload, guarantees_of};
+use perjury_verdict::words::plural;
+use perjury_workloads::defined::DefinedWorkload;
+use perjury_workloads::{Guarantees, Needs, Options, Property, UnknownWorkload, Workload, guarantees_of};
 
 use perjury_system_file::{OPERATIONS, SystemFile, required_keys};
 
@@ -23,12 +29,50 @@ pub const USUAL: [&str; 13] = [
     "unique-ids",
 ];
 
+/// The most keys that a test uses by default if they cannot be replaced.
+const LIMITED_KEYS: usize = 3;
+
 /// Whether a system file defines the operations of a workload.
 pub fn serves_workload(system_file: &SystemFile, workload: &str) -> bool {
     let operations = &system_file.clients.operations;
     let asked = system_file.operations_of(workload);
     !asked.is_empty()
+        && (system_file.model(workload).is_some()
+            || asked.iter().all(|key| system_file.modelled(key).is_none()))
         && (system_file.clients.has_driver() || asked.iter().all(|key| operations.contains_key(*key)))
+}
+
+/// Builds a built-in workload, or one that the file defines.
+pub(crate) fn build(system_file: &SystemFile, name: &str, mut options: Options) -> Result<Box<dyn Workload>> {
+    if let Some(model) = system_file.model(name) {
+        return Ok(Box::new(ModelWorkload::new(
+            Arc::clone(model),
+            system_file.supply(model),
+            options.keys,
+        )));
+    }
+    if let Some(table) = system_file.own_workload(name) {
+        return Ok(Box::new(DefinedWorkload::new(
+            &table.operations,
+            &table.finals,
+            &options,
+        )));
+    }
+    if let Some((_, count)) = system_file.key_limit(name) {
+        options.keys = Some(options.keys.unwrap_or(LIMITED_KEYS).min(count));
+        options.ops_per_key = Some(u64::from(u32::MAX));
+    }
+    perjury_workloads::build(name, &options).map_err(Error::usage)
+}
+
+/// A warning if the requests of a workload do not distinguish all keys.
+pub(crate) fn describe_key_limit(system_file: &SystemFile, workload: &str) -> Option<String> {
+    let (operation, count) = system_file.key_limit(workload)?;
+    let keys = plural(count as u64, "key");
+    Some(format!(
+        "the whole test uses only {keys}, because `{operation}` does not distinguish more\n\
+         hint: new objects find more bugs; use {{{{ key }}}}, or `create` under [client]"
+    ))
 }
 
 /// The requested workload, or else the strictest one whose operations the system file defines.
@@ -71,6 +115,19 @@ fn find_workload<'a>(
     let implied = isolation.map(|_| "txn-append");
     let implied = implied.filter(|name| expected.isolation.is_some() || serves_workload(system_file, name));
     let implied = expected.property.map(|property| property.workload()).or(implied);
+    let first_model = system_file
+        .models
+        .first()
+        .filter(|_| expected.isolation.is_none() && expected.property.is_none());
+    if let Some(model) = given.map_or(first_model, |name| system_file.model(name)) {
+        return match expected.registers.or(system_file.promise).unwrap_or_default() {
+            Promise::Linearizable if expected.isolation.is_none() => Ok(&model.name),
+            _ => Err(Error::Usage(format!(
+                "the model {} checks only linearizability\nhint: use --expect linearizable, or another --workload",
+                model.name
+            ))),
+        };
+    }
     if let Some(name) = given.filter(|name| system_file.own_workload(name).is_some()) {
         return Ok(name);
     }
@@ -82,11 +139,8 @@ fn find_workload<'a>(
         let fit = USUAL
             .into_iter()
             .find(|name| serves_workload(system_file, name) && is_fair(name));
-        let own = system_file
-            .workloads
-            .iter()
-            .find(|table| !table.operations.is_empty());
-        return fit.or(own.map(|table| table.name.as_str())).ok_or_else(|| {
+
+        return fit.or(system_file.own_workloads().next()).ok_or_else(|| {
             Error::Usage(format!(
                 "{} does not define the operations of any workload\n\
                  hint: the simplest workload, register, needs `read` and `write` under [client]",
@@ -111,15 +165,23 @@ fn find_workload<'a>(
         )));
     }
     let Some(row) = perjury_workloads::find(name) else {
-        let own = system_file
-            .workloads
-            .iter()
-            .filter(|table| !table.operations.is_empty());
-        let own: String = own.map(|table| format!(", {}", table.name)).collect();
+        let own: String = system_file
+            .own_workloads()
+            .map(|name| format!(", {name}"))
+            .collect();
         return Err(Error::Usage(format!("{}{own}", UnknownWorkload(name.to_owned()))));
     };
     if serves_workload(system_file, name) || row.needs == Needs::MaelstromOperations {
         return Ok(name);
+    }
+    if let Some(key) = required_keys(name)
+        .iter()
+        .find(|key| system_file.modelled(key).is_some())
+    {
+        return Err(Error::Usage(format!(
+            "the workload {name} needs `{key}`, which belongs to a model in {}",
+            system_file.file
+        )));
     }
     let lines: Vec<String> = OPERATIONS
         .iter()

@@ -6,7 +6,7 @@ use std::ops::Range;
 use perjury_checker::{Operation, Outcome, Value};
 use perjury_nemesis::{Link, Node, ResolvedFault};
 use perjury_verdict::{Failure, Outage};
-use perjury_workloads::is_write;
+use perjury_workloads::Updates;
 
 use crate::checkpoint::begins_fault;
 use crate::finished::FinishedTest;
@@ -37,7 +37,11 @@ impl FinishedTest {
             return;
         };
         // The history may begin with the trial of fresh keys.
-        let first_write = self.history.operations.iter().find(|one| has_written(one));
+        let first_write = self
+            .history
+            .operations
+            .iter()
+            .find(|one| has_written(one, &self.workload.updates()));
         let first_write = first_write.filter(|_| !self.cluster.is_resumed);
         let from = first_write.map_or(from, |write| write.invoked.time.min(from));
         let faults = self.fault_periods();
@@ -106,11 +110,12 @@ impl FinishedTest {
         let hit: Vec<_> = faults
             .map(|(period, record)| (period, hit_nodes(&record.fault, self.test.nodes)))
             .collect();
+        let updates = self.workload.updates();
         let writes = self
             .history
             .operations
             .iter()
-            .filter(|one| is_write(&one.f, &one.argument) && !had_nothing_to_write(one));
+            .filter(|one| updates.includes(&one.f, &one.argument) && !had_nothing_to_write(one));
         let attempts = writes.map(|write| {
             let completion = &write.completion;
             let during = write.invoked.time..completion.at.unwrap_or(write.invoked).time;
@@ -158,9 +163,9 @@ impl FinishedTest {
 }
 
 /// Whether an operation is known to have changed the store.
-pub(crate) fn has_written(operation: &Operation) -> bool {
+pub(crate) fn has_written(operation: &Operation, updates: &Updates) -> bool {
     operation.completion.outcome == Outcome::Ok
-        && is_write(&operation.f, &operation.argument)
+        && updates.includes(&operation.f, &operation.argument)
         && !had_nothing_to_write(operation)
 }
 

@@ -1,6 +1,6 @@
 //! A test as it stood at one instant, from which another run can continue.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use perjury_checker::{Event, EventKind, History, Process};
@@ -32,6 +32,20 @@ pub struct Checkpoint {
     /// The forms of the responses in the whole run.
     #[serde(default, skip_serializing_if = "Responses::is_empty")]
     pub(crate) responses: Responses,
+    /// The objects whose creation had been acknowledged, by key.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub objects: BTreeMap<String, CreatedObject>,
+}
+
+/// The object that an environment created for a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CreatedObject {
+    /// When that was acknowledged, on the history's clock.
+    pub at_ns: u64,
+    /// The key that requests have.
+    pub name: String,
+    /// The values that were kept, as JSON.
+    pub kept: String,
 }
 
 /// What a workload has generated. Generating the same calls again gives a new workload the same state.
@@ -61,6 +75,7 @@ pub(crate) struct CheckpointSource {
     pub requests: Requests,
     pub readers: BTreeSet<Node>,
     pub attempts: u64,
+    pub objects: BTreeMap<String, CreatedObject>,
 }
 
 impl CheckpointSource {
@@ -75,6 +90,8 @@ impl CheckpointSource {
         events.truncate(events.partition_point(|event| event.time < at_ns));
         let begun = events.iter().filter(|event| begins_fault(event)).count();
         let faults = faults.iter().filter(|record| !record.fault.is_empty());
+        let mut objects = self.objects.clone();
+        objects.retain(|_, object| object.at_ns < at_ns);
         let mut calls = self.calls.clone();
         calls.generated.retain(|call| call.before < events.len() as u64);
         Checkpoint {
@@ -87,6 +104,7 @@ impl CheckpointSource {
             requests: self.requests.clone(),
             readers: self.readers.clone(),
             attempts: self.attempts,
+            objects,
         }
     }
 }

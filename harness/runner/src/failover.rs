@@ -249,7 +249,7 @@ impl FailoverWatch {
             // Transactions abort in a healthy cluster too.
             self.experience.disturbed |= is_hit && !matches!(answer, Answer::Failed { .. });
             if let Some(streak) = self.streak.as_mut().filter(|streak| streak.node != node) {
-                streak.contested |= !is_hit && operation.call.writes() && exchange.is_likely_rejection();
+                streak.contested |= !is_hit && operation.writes && exchange.is_likely_rejection();
             }
             return;
         }
@@ -257,7 +257,7 @@ impl FailoverWatch {
         if is_fresh {
             self.back.extend([asked, node]);
         }
-        if !operation.call.writes() {
+        if !operation.writes {
             return;
         }
         if self.infers_leader {

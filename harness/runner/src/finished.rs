@@ -1,5 +1,6 @@
 //! What a test recorded, before it is checked.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{Deref, DerefMut, Range};
 
@@ -9,7 +10,7 @@ use perjury_nemesis::{Node, Plan};
 use perjury_verdict::{FaultRecord, Observations, Summary, decide};
 use perjury_workloads::Workload;
 
-use crate::checkpoint::{Checkpoint, CheckpointSource};
+use crate::checkpoint::{Checkpoint, CheckpointSource, CreatedObject};
 
 /// Everything that a test recorded, before the history is checked.
 pub struct FinishedTest {
@@ -62,6 +63,11 @@ impl FinishedTest {
     pub fn checkpoint_at(&self, at_ns: u64) -> Checkpoint {
         self.checkpoints
             .cut(&self.history, &self.faults, &self.responses, at_ns)
+    }
+
+    /// Gives checkpoints the objects that the environment created.
+    pub fn set_objects(&mut self, objects: BTreeMap<String, CreatedObject>) {
+        self.checkpoints.objects = objects;
     }
 
     /// Whether another process can rebuild the workload's state from a checkpoint.

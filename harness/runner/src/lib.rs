@@ -41,7 +41,7 @@ pub mod step;
 mod timers;
 mod traffic;
 
-pub use checkpoint::Checkpoint;
+pub use checkpoint::{Checkpoint, CreatedObject};
 pub use faults::{CRASH_FAULT_ID, cuts_power};
 pub use finished::FinishedTest;
 pub use fresh_keys::trial::VALUES as TRIAL_VALUES;

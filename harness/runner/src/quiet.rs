@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use perjury_checker::{Function, Operation, Outcome};
 use perjury_verdict::{Circumstance, Incident, QuietOperations};
-use perjury_workloads::is_write;
+use perjury_workloads::Updates;
 
 use crate::availability::has_written;
 use crate::finished::FinishedTest;
@@ -39,10 +39,13 @@ fn may_conflict(operation: &Operation) -> bool {
 }
 
 /// How many were served, and how many were not.
-fn count(operations: &[&Operation]) -> (u64, u64) {
+fn count(operations: &[&Operation], updates: &Updates) -> (u64, u64) {
     let mut intervals: BTreeMap<_, BTreeMap<_, (u64, u64, u64)>> = BTreeMap::new();
     for one in operations {
-        let nodes = intervals.entry((one.invoked.time / INTERVAL_NS, is_write(&one.f, &one.argument)));
+        let nodes = intervals.entry((
+            one.invoked.time / INTERVAL_NS,
+            updates.includes(&one.f, &one.argument),
+        ));
         let (served, failed, refused) = nodes.or_default().entry(&one.completion.node).or_default();
         *match is_served(one) {
             true => served,
@@ -61,12 +64,16 @@ fn count(operations: &[&Operation]) -> (u64, u64) {
 }
 
 /// The last of some operations, if they had succeeded and then kept failing while others did not.
-fn find_stop<'h>(all: &[&'h Operation], is_own: impl Fn(&Operation) -> bool) -> Option<&'h Operation> {
+fn find_stop<'h>(
+    all: &[&'h Operation],
+    updates: &Updates,
+    is_own: impl Fn(&Operation) -> bool,
+) -> Option<&'h Operation> {
     let later = &all[all.iter().rposition(|one| is_own(one) && is_served(one))? + 1..];
     let (own, others): (Vec<&Operation>, Vec<_>) = later.iter().partition(|one| is_own(one));
     let served = others
         .iter()
-        .filter(|one| is_served(one) && is_write(&one.f, &one.argument));
+        .filter(|one| is_served(one) && updates.includes(&one.f, &one.argument));
     own.last()
         .copied()
         .filter(|_| own.len().min(served.count()) >= MIN_STREAK)
@@ -81,10 +88,13 @@ impl FinishedTest {
         if !self.test.is_external || self.test.is_short {
             return;
         }
-        let operations = &self.history.operations;
+        let (operations, updates) = (&self.history.operations, &self.workload.updates());
         let recoveries = Vec::from_iter(faults.iter().map(|fault| {
             let later = &operations[operations.partition_point(|one| one.invoked.time < fault.end)..];
-            let served_ns = later.iter().find(|one| has_written(one)).map_or(u64::MAX, ended);
+            let served_ns = later
+                .iter()
+                .find(|one| has_written(one, updates))
+                .map_or(u64::MAX, ended);
             fault.end..served_ns.min(fault.end.saturating_add(self.test.recovery_limit_ms * MS))
         }));
         let all = Vec::from_iter(operations.iter().filter(|one| {
@@ -97,8 +107,8 @@ impl FinishedTest {
         let functions = self.coverage.functions.keys().cloned();
         let failed = all.iter().filter(|one| !is_served(one));
         let quiet = QuietOperations {
-            all: count(&all),
-            settled: count(&settled),
+            all: count(&all, updates),
+            settled: count(&settled, updates),
             failing_seconds: BTreeSet::from_iter(failed.map(|one| one.invoked.time / INTERVAL_NS)).len()
                 as u64,
             error: all
@@ -107,11 +117,11 @@ impl FinishedTest {
                 .map(|one| error(one))
                 .unwrap_or_default(),
             stopped: functions
-                .filter(|f| find_stop(&settled, |one| one.f.name() == f).is_some())
+                .filter(|f| find_stop(&settled, updates, |one| one.f.name() == f).is_some())
                 .collect(),
         };
         let creates = |one: &Operation| one.f == Function::Write && one.key.as_ref().is_some_and(is_fresh);
-        let full = find_stop(&settled, creates)
+        let full = find_stop(&settled, updates, creates)
             .map(|last| format!("the last writes of fresh keys failed with {}", error(last)));
         self.incidents
             .extend(full.map(|text| Incident::of_request(Circumstance::FullStore, text)));

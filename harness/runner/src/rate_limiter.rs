@@ -10,6 +10,9 @@ use crate::traffic::TrafficShaper;
 /// The most delay that the limiter catches up on; a tenth of the request timeout if that is more.
 const LATENESS_MS: u64 = 100;
 
+/// When a round that could not begin is tried again, unless a response comes first.
+const ROUND_RETRY_MS: u64 = 50;
+
 /// The times at which operations are due.
 pub(crate) struct RateLimiter {
     /// The mean time between two operations; `None` for no limit.
@@ -23,6 +26,8 @@ pub(crate) struct RateLimiter {
     /// The operations of the current batch that have not begun.
     batch_left: usize,
     is_idle: bool,
+    /// Set while a round is due, but cannot begin.
+    retry_ns: Option<u64>,
 }
 
 impl RateLimiter {
@@ -40,6 +45,7 @@ impl RateLimiter {
             shaper: TrafficShaper::new(options, traffic.unwrap_or_default()),
             batch_left: 0,
             is_idle: false,
+            retry_ns: None,
         }
     }
 
@@ -63,7 +69,19 @@ impl RateLimiter {
 
     /// When the next operation is due, if the rate is limited or the clients are idle.
     pub(crate) fn due_ns(&self) -> Option<u64> {
-        (self.is_idle || self.interval_ns.is_some()).then_some(self.due_ns)
+        self.retry_ns
+            .or((self.is_idle || self.interval_ns.is_some()).then_some(self.due_ns))
+    }
+
+    pub(crate) fn is_due(&self, now_ns: u64) -> bool {
+        self.due_ns <= now_ns
+    }
+
+    /// Schedules the round after one with this many calls.
+    pub(crate) fn count_round(&mut self, calls: usize, now_ns: u64) {
+        self.retry_ns = (calls == 0).then_some(now_ns + ROUND_RETRY_MS * MS);
+        let at_ns = self.due_ns.max(now_ns.saturating_sub(self.lateness_ns));
+        self.due_ns = at_ns.saturating_add(self.interval_ns.unwrap_or(0).saturating_mul(calls as u64));
     }
 
     /// Returns whether an operation is due, and if so schedules the next.

@@ -62,6 +62,7 @@ struct Job {
     id: u64,
     node: Node,
     operation: Operation,
+    is_modelled: bool,
     deadline: Instant,
 }
 
@@ -97,14 +98,23 @@ impl<C: Client> EmbeddedDriver for ClientThreads<C> {
 }
 
 fn job_of(request: Request, nodes: &BTreeMap<String, BTreeMap<String, String>>) -> io::Result<Job> {
-    let f = Function::from(request.f.as_str());
+    let is_modelled = request.args.is_some();
+    let f = match is_modelled {
+        true => Function::Other(request.f.into()),
+        false => Function::from(request.f.as_str()),
+    };
+    let key = match request.object {
+        serde_json::Value::Null => request.key,
+        serde_json::Value::String(id) => id,
+        other => other.to_string(),
+    };
     let value = match f {
         Function::Cas => serde_json::Value::from([request.old, request.new]),
         _ => request.value,
     };
     let call = Call {
         f,
-        key: request.key.into(),
+        key: key.into(),
         value: serde_json::from_value(value)?,
     };
     let ports = nodes.get(&request.node).into_iter().flatten();
@@ -116,6 +126,7 @@ fn job_of(request: Request, nodes: &BTreeMap<String, BTreeMap<String, String>>) 
             name: request.node,
         },
         operation: Operation::of_call(&call),
+        is_modelled,
         deadline: Instant::now() + Duration::from_millis(request.timeout_ms),
     })
 }
@@ -169,6 +180,7 @@ async fn perform<C: Client>(
         id,
         node,
         operation,
+        is_modelled,
         deadline,
     }: Job,
 ) -> Result<message::Response, String> {
@@ -234,7 +246,9 @@ async fn perform<C: Client>(
                 serde_json::to_value(value).map_err(|error| error.to_string())?,
             );
         }
-        Response::Mismatch if may_mismatch(&operation) => answer.fail = Some(PRECONDITION.to_owned()),
+        Response::Mismatch if is_modelled || may_mismatch(&operation) => {
+            answer.fail = Some(PRECONDITION.to_owned())
+        }
         Response::Mismatch => {
             return Err(format!(
                 "it returned Mismatch for {operation:?}, which is no compare-and-set"

@@ -43,6 +43,9 @@ pub enum Operation {
     ///
     /// In the workload `watch`, an [`Operation::Write`] has to return its revision, and an [`Operation::Delete`] may.
     /// The event of a delete has the value nil.
+    ///
+    /// So do the operations of a `[model.NAME]` table, whose `value` lists their arguments. With `create = true` under `[client]`,
+    /// each key first gets the operation `create`. If that returns an ID, later operations have it as their `key`.
     Custom { name: String, key: String, value: Value },
 }
 
@@ -67,7 +70,7 @@ pub enum Step {
 pub enum Response {
     /// It took effect, with this result. For an operation without a result, use [`Response::OK`].
     Ok(Value),
-    /// A compare-and-set found another value than `old`, or another client has the lock.
+    /// A compare-and-set found another value than `old`, another client has the lock, or a model's operation was refused.
     Mismatch,
     /// It definitely did not take effect, and never will. A wrong claim of this causes false positives.
     Failed(String),

@@ -179,6 +179,8 @@ impl Validator<'_> {
             }
         }
         self.check_setup_values();
+        self.check_create(&mut used);
+        self.check_models();
         for (key, expression) in [
             ("ok", &clients.ok),
             ("fail", &clients.fail),
@@ -443,13 +445,7 @@ impl SystemFile {
             .chain(&clients.setup)
             .chain(&clients.renew_login))
         .chain(clients.headers.iter().map(|(_, text)| text))
-        .chain(
-            clients
-                .operations
-                .values()
-                .flat_map(RequestTemplate::variants)
-                .flat_map(RequestTemplate::templates),
-        )
+        .chain(clients.requests().flat_map(RequestTemplate::templates))
     }
 
     /// Whether a template needs `{{ password }}`. One that gives it a default means an optional setting.

@@ -71,11 +71,35 @@ impl Validator<'_> {
         action: &RequestTemplate,
         used: &mut BTreeSet<String>,
     ) {
-        self.check_expression(key, action.meaning.as_ref(), action.text.line, &["key"]);
         self.check_headers(action);
+        if !action.keeps.is_empty() {
+            let what = format!("`keep` is only for `create`\nhint: a model's arguments can use {key}.result");
+            return self.add_problem(Some(action.text.line), what);
+        }
+        if let Some(operation) = self.system_file.modelled(key) {
+            return self.check_modelled(operation, action, used);
+        }
+        if action.refused.is_some() {
+            self.add_problem(
+                Some(action.text.line),
+                format!("`{key}` has `refused`, but is in no model"),
+            );
+        }
+        // A transaction has no key, and so no object.
+        let kept = match key {
+            "txn" | "log_txn" => Vec::new(),
+            _ => self.system_file.clients.kept_names(),
+        };
+        self.check_expression(
+            key,
+            action.meaning.as_ref(),
+            action.text.line,
+            &[&["key"], &kept[..]].concat(),
+        );
         let asked = perjury_workloads::operations::find(key);
         let mut names = asked.map_or(vec!["value"], |row| row.names.to_vec());
         names.extend([PROCESS, SEQUENCE]);
+        names.extend(&kept);
         if key == "txn" {
             names.extend([ABORT, PAUSE_MS]);
         }
@@ -103,7 +127,8 @@ impl Validator<'_> {
         let says = |name: &str| action.uses(name);
         for &name in asked.required {
             // A compare-and-set may compare versions instead.
-            let may_lack = name == "old" && says("version");
+            let may_lack =
+                name == "old" && says("version") || name == "key" && kept.iter().any(|name| says(name));
             if !says(name) && !may_lack {
                 let what = format!(
                     "`{key}` does not use {{{{ {name} }}}}\nhint: for example, {key} = {}",
@@ -139,7 +164,7 @@ impl Validator<'_> {
         self.add_problem(Some(text.line), format!("`{}` {problem}", text.key));
     }
 
-    fn check_headers(&mut self, action: &RequestTemplate) {
+    pub(super) fn check_headers(&mut self, action: &RequestTemplate) {
         for (name, text) in &action.headers {
             if HeaderName::try_from(name).is_err() {
                 self.add_problem(Some(text.line), format!("invalid header name {name:?}"));

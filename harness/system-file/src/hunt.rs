@@ -99,6 +99,7 @@ impl Validator<'_> {
             .chain(file.faults.iter().map(|fault| &*fault.name))
             .chain(perjury_workloads::all().map(|workload| workload.name))
             .chain(file.workloads.iter().map(|table| table.name.as_str()))
+            .chain(file.own_workloads())
             .chain([CRASH_STATES])
             .collect();
         for name in file

@@ -15,12 +15,22 @@ const UNIQUE: [&str; 3] = ["append", "add", "enqueue"];
 const AMBIGUOUS: [&str; 5] = ["write", "delete", "cas", "increment", "txn"];
 
 /// Validates an entry.
-pub(super) fn operation(word: &str, workloads: &[WorkloadTable]) -> Result<String, String> {
+pub(super) fn operation(
+    word: &str,
+    workloads: &[WorkloadTable],
+    modelled: &[&str],
+) -> Result<String, String> {
     let own = workloads
         .iter()
         .flat_map(|table| &table.operations)
         .map(String::as_str);
-    let known = Vec::from_iter(AMBIGUOUS.into_iter().chain(UNIQUE).chain(own));
+    let known = Vec::from_iter(
+        AMBIGUOUS
+            .into_iter()
+            .chain(UNIQUE)
+            .chain(own)
+            .chain(modelled.iter().copied()),
+    );
     match known.contains(&word) {
         true => Ok(word.to_owned()),
         false => Err(format!(
@@ -40,7 +50,10 @@ impl ClientTable {
 impl Validator<'_> {
     pub(super) fn check_idempotent(&mut self) {
         let clients = &self.system_file.clients;
-        if clients.is_idempotent("enqueue") && !self.system_file.properties.contains(&Property::ExactlyOnce) {
+        if clients.is_idempotent("enqueue")
+            && self.system_file.modelled("enqueue").is_none()
+            && !self.system_file.properties.contains(&Property::ExactlyOnce)
+        {
             self.add_problem(
                 None,
                 "an idempotent `enqueue` needs promises = \"exactly-once\", or a duplicate would pass"
@@ -57,14 +70,17 @@ impl Validator<'_> {
                 }
                 continue;
             };
-            let is_ambiguous = AMBIGUOUS.contains(&&**name);
+            let modelled = self.system_file.modelled(name);
             for request in operation.variants() {
+                let is_ambiguous = modelled.map_or(AMBIGUOUS.contains(&&**name), |one| {
+                    !one.is_read() && !one.computed_arguments().any(|name| request.uses(name))
+                });
                 let what = if is_ambiguous
                     && !request.uses(REQUEST_ID)
                     && !self.system_file.takes_argument(request, super::SEQUENCE)
                 {
                     "needs {{ request_id }}, or {{ process }} and {{ sequence }}, to be idempotent: otherwise a resend looks like a new operation"
-                } else if request.uses("version") {
+                } else if request.uses("version") && modelled.is_none() {
                     "cannot be idempotent, because each attempt would read another {{ version }}"
                 } else {
                     continue;

@@ -5,7 +5,9 @@ use perjury_workloads::Property;
 use serde_json::{Map, Value, json};
 
 use super::OPERATIONS;
-use super::keys::{CLIENT, FAULT, HUNT, Key, Kind, MEMBERSHIP, NODE, OPERATION, TOP, WORKLOAD};
+use super::keys::{
+    CLIENT, FAULT, HUNT, Key, Kind, MEMBERSHIP, MODEL, MODEL_OPERATION, NODE, OPERATION, TOP, WORKLOAD,
+};
 use super::protocol_keys::PROTOCOL_KEYS;
 use super::stores::STORE_KEYS;
 
@@ -35,6 +37,12 @@ fn property(kind: Kind, about: &str, example: &str) -> Value {
             let pair = json!({ "type": "array", "items": string, "minItems": 2, "maxItems": 2 });
             json!({ "anyOf": [string, pair, table, { "type": "array", "items": table, "minItems": 1 }] })
         }
+        Kind::Creation => {
+            let table = json!({ "$ref": "#/definitions/operation" });
+            json!({ "anyOf": [string, { "type": "boolean" }, table, { "type": "array", "items": table }] })
+        }
+        Kind::Data => json!({ "type": ["object", "string", "number", "boolean"] }),
+        Kind::Number => json!({ "type": "integer", "minimum": 1 }),
         Kind::Guarantees => {
             let levels = IsolationLevel::all().map(IsolationLevel::name);
             let known: Vec<&str> = ["linearizable", "sequential", "regular", "eventual"]
@@ -86,7 +94,12 @@ pub fn schema() -> Value {
     membership["description"] = "How nodes leave and join, for `--nemesis membership`.".into();
     let mut hunt = table(HUNT, &[]);
     hunt["description"] = "What `perjury hunt` varies, leaves out and already knows.".into();
+    let (mut model, mut modelled) = (table(MODEL, &["state"]), table(MODEL_OPERATION, &[]));
+    modelled["description"] =
+        "An operation of a model. Its expressions see the state before the call.".into();
+    model["additionalProperties"] = modelled;
     top.extend([
+        ("model".to_owned(), named("A sequential model of your own operations, and a workload of that name.", model)),
         ("hunt".to_owned(), hunt),
         ("role".to_owned(), named("Nodes of different kinds, started in the order of the file. Each takes the keys of `[node]`.", role)),
         ("fault".to_owned(), named("A fault of your own, for `--nemesis NAME`.", table(FAULT, &["do"]))),

@@ -25,6 +25,12 @@ pub(super) enum Kind {
     Request,
     /// The same, a table with the keys of [`OPERATION`], or a list of such tables.
     Operation,
+    /// An operation, or a Boolean.
+    Creation,
+    /// An expression, or a table of any values.
+    Data,
+    /// A positive integer.
+    Number,
     Guarantees,
     /// A table of lists of strings.
     Alternatives,
@@ -205,6 +211,12 @@ pub(super) const NODE: &[Key] = &[
         example: r#"["GET /fsck", "json.errors == 0"]"#,
     },
     Key {
+        name: "integrity_interval",
+        kind: Kind::String,
+        about: "Also runs `integrity` this often under load, while no fault is active.",
+        example: r#""100ms""#,
+    },
+    Key {
         name: "replica_state",
         kind: Kind::Request,
         about: "Reads the data that this node holds, without asking its peers. After healing, all nodes have to converge on the same.",
@@ -338,6 +350,56 @@ pub(super) const WORKLOAD: &[Key] = &[
     },
 ];
 
+/// The keys under `[model.NAME]`, besides the operations.
+pub(super) const MODEL: &[Key] = &[
+    Key {
+        name: "state",
+        kind: Kind::Data,
+        about: "The variables of a new object. Required.",
+        example: r#"{ stock = 3 }"#,
+    },
+    Key {
+        name: "lifetime",
+        kind: Kind::Number,
+        about: "How many contending calls each object gets. Default: 16.",
+        example: r#"8"#,
+    },
+];
+
+/// The keys of a model's operation.
+pub(super) const MODEL_OPERATION: &[Key] = &[
+    Key {
+        name: "args",
+        kind: Kind::Data,
+        about: "For each argument, a list of values to choose from, or an expression.",
+        example: r#"{ n = [1, 2] }"#,
+    },
+    Key {
+        name: "when",
+        kind: Kind::String,
+        about: "The condition. The system has to refuse the call exactly if it is false.",
+        example: r#""stock >= n""#,
+    },
+    Key {
+        name: "then",
+        kind: Kind::Values,
+        about: "The new value of each variable that changes.",
+        example: r#"{ stock = "stock - n" }"#,
+    },
+    Key {
+        name: "returns",
+        kind: Kind::Data,
+        about: "The result, or a table with some of its fields.",
+        example: r#""stock - n""#,
+    },
+    Key {
+        name: "weight",
+        kind: Kind::Number,
+        about: "How often it is chosen, relative to the others. Default: 1.",
+        example: r#"2"#,
+    },
+];
+
 /// The keys under `[client]`, besides the operations.
 pub(super) const CLIENT: &[Key] = &[
     Key {
@@ -399,6 +461,18 @@ pub(super) const CLIENT: &[Key] = &[
         kind: Kind::OneOrMore,
         about: "A request whose response renews `from_setup` when a node rejects the login. If that has several values, a list of the request and the names to renew. `never` says that they stay valid.",
         example: r#""POST /login""#,
+    },
+    Key {
+        name: "create",
+        kind: Kind::Creation,
+        about: "A request that creates the object of each key, or a list of them in order. With a driver: true.",
+        example: r#"{ request = "POST /items", keep.id = "json.id" }"#,
+    },
+    Key {
+        name: "refused",
+        kind: Kind::String,
+        about: "An expression for the responses which say that a model's `when` did not hold.",
+        example: r#""status == 409""#,
     },
     Key {
         name: "ok",
@@ -472,6 +546,18 @@ pub(super) const OPERATION: &[Key] = &[
         kind: Kind::String,
         about: "For `text://`: a regular expression for the responses that are not errors. Its group captures the value.",
         example: r"'VALUE (\d+)|NOT_FOUND'",
+    },
+    Key {
+        name: "refused",
+        kind: Kind::String,
+        about: "Replaces `refused` under `[client]`.",
+        example: r#""status == 402""#,
+    },
+    Key {
+        name: "keep",
+        kind: Kind::Table,
+        about: "For `create`: variables for later requests, each with an expression for the response.",
+        example: r#"{ id = "json.id" }"#,
     },
     Key {
         name: "result",

@@ -22,6 +22,7 @@ mod idempotent;
 mod json_schema;
 mod keys;
 mod launch;
+mod objects;
 mod operations;
 pub mod padding;
 mod parts;
@@ -39,10 +40,12 @@ mod template;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::IsolationLevel;
+use perjury_model::Model;
 use perjury_nemesis::FilePattern;
 use perjury_nemesis::Node;
 use perjury_runner::Failover;
@@ -52,8 +55,10 @@ pub use check_client::{ABORT, PAUSE_MS, PROCESS, SEQUENCE};
 pub use hunt::{CRASH_STATES, HuntTable};
 pub use idempotent::REQUEST_ID;
 pub use json_schema::schema;
+pub use objects::OBJECT;
 pub use operations::key_of;
 pub use operations::required_keys;
+pub use perjury_model::CREATE;
 pub use perjury_workloads::Guarantee;
 pub use perjury_workloads::operations::OPERATIONS;
 pub use placement::{Host, Placement};
@@ -120,6 +125,10 @@ pub struct RequestTemplate {
     pub response: Option<regex::Regex>,
     /// For an operation: further requests that are equivalent to this one.
     pub alternatives: Vec<RequestTemplate>,
+    /// For a model's operation: whether a response is a refusal.
+    pub refused: Option<Expression>,
+    /// For `create`: the variables that it keeps. `meaning` gives a table of their values.
+    pub keeps: Vec<String>,
 }
 
 impl RequestTemplate {
@@ -130,6 +139,8 @@ impl RequestTemplate {
             headers: Vec::new(),
             response: None,
             alternatives: Vec::new(),
+            refused: None,
+            keeps: Vec::new(),
         }
     }
 
@@ -183,6 +194,8 @@ pub struct ProcessGroup {
     pub version: Option<RequestTemplate>,
     /// The system's own check of its data.
     pub integrity: Option<RequestTemplate>,
+    /// How often that check runs under load.
+    pub integrity_interval: Option<Duration>,
     /// The query for the data that this replica holds.
     pub replica_state: Option<RequestTemplate>,
     /// Its ports, by name.
@@ -220,6 +233,8 @@ pub struct SetupValue {
     pub line: usize,
     /// Extracts the value from a response.
     pub expression: Expression,
+    /// The previous entry with the same expression. This one gets the next response that has a value, if there is one.
+    pub follows: Option<String>,
 }
 
 /// The `[client]` table.
@@ -263,6 +278,12 @@ pub struct ClientTable {
     pub protocol: ProtocolOptions,
     /// The operations by their names.
     pub operations: BTreeMap<String, RequestTemplate>,
+    /// The requests that create the object of a key, in order. A driver needs none.
+    pub create: Option<Vec<RequestTemplate>>,
+    /// The line of that key.
+    pub create_line: usize,
+    /// The default for `refused`.
+    pub refused: Option<Expression>,
     /// The operations that clients may resend.
     pub idempotent: Vec<String>,
     /// Whether `{{ leader }}` in a client template means the current leader, and not a setting or a port.
@@ -327,6 +348,8 @@ pub struct SystemFile {
     pub membership: Option<MembershipTable>,
     /// The `[workload.NAME]` tables.
     pub workloads: Vec<WorkloadTable>,
+    /// The `[model.NAME]` tables.
+    pub models: Vec<Arc<Model>>,
     /// The `[client]` table.
     pub clients: ClientTable,
     /// The `[hunt]` table.
@@ -464,8 +487,20 @@ impl SystemFile {
             .find(|table| table.name == name && !table.operations.is_empty())
     }
 
+    /// The names of the workloads that the file defines, beginning with its models.
+    pub fn own_workloads(&self) -> impl Iterator<Item = &str> {
+        let tables = self.workloads.iter().filter(|table| !table.operations.is_empty());
+        self.models
+            .iter()
+            .map(|model| model.name.as_str())
+            .chain(tables.map(|table| table.name.as_str()))
+    }
+
     /// The operations that a workload needs, as keys under `[client]`.
     pub fn operations_of(&self, workload: &str) -> Vec<&str> {
+        if let Some(model) = self.model(workload) {
+            return model.operations.iter().map(|one| one.name.as_str()).collect();
+        }
         match self.own_workload(workload) {
             Some(table) => {
                 let names: BTreeSet<&str> = table

@@ -20,6 +20,6 @@ pub fn key_of<'f>(workload: &str, f: &'f Function) -> &'f str {
 pub(super) fn has_condition(key: &str) -> bool {
     match operations::find(key) {
         Some(row) => !matches!(row.kind, Kind::Read | Kind::Watch | Kind::Txn | Kind::Call),
-        None => matches!(key, "ok" | "fail" | "ready" | "integrity"),
+        None => matches!(key, "ok" | "fail" | "refused" | "ready" | "integrity"),
     }
 }

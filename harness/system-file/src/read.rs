@@ -1,10 +1,12 @@
 //! Parses the TOML of a system file, and rejects unknown keys and values of the wrong type.
 
 use std::path::{Component, Path};
+use std::sync::Arc;
 use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::IsolationLevel;
+use perjury_model::Model;
 use perjury_nemesis::FilePattern;
 use perjury_runner::Failover;
 use perjury_workloads::Property;
@@ -62,6 +64,7 @@ pub(super) struct SystemFileReader<'t> {
     /// For included text: the line of the file that includes it.
     included_at: Option<usize>,
     problems: Vec<Problem>,
+    pub models: Vec<Arc<Model>>,
     failover: Failover,
     durable_setup: bool,
     has_prefix_durability: bool,
@@ -122,6 +125,11 @@ impl SystemFileReader<'_> {
         let (mut groups, mut clients) = (None, None);
         let (mut faults, mut membership) = (Vec::new(), None);
         let workloads = self.read_named(table, "workload", Self::read_workload);
+        if table.contains_key("model") {
+            let models = perjury_model::parse(self.file, self.text)
+                .map_err(|mistake| self.add_problem(Some(mistake.line), mistake.message));
+            self.models = models.ok()?.into_iter().map(Arc::new).collect();
+        }
         let has_roles = table.contains_key("role");
         let (mut role_timeout, mut hunt) = (None, None);
         for (key, item) in table {
@@ -143,7 +151,7 @@ impl SystemFileReader<'_> {
                 "fault" => faults = self.read_named(table, "fault", Self::read_fault),
                 "membership" => membership = self.read_membership(key, item),
                 "hunt" => hunt = self.read_hunt(key, item),
-                "workload" => {}
+                "workload" | "model" => {}
                 _ => self.report_unknown_key(
                     key,
                     "the system file",
@@ -156,6 +164,7 @@ impl SystemFileReader<'_> {
                             "fault",
                             "membership",
                             "workload",
+                            "model",
                             "hunt",
                         ],
                     ]
@@ -204,6 +213,7 @@ impl SystemFileReader<'_> {
             faults,
             membership,
             workloads,
+            models: std::mem::take(&mut self.models),
             groups,
             clients,
             hunt: hunt.unwrap_or_default(),
@@ -303,6 +313,7 @@ impl SystemFileReader<'_> {
         let (mut integrity, mut replica_state, mut launch) = (None, None, Default::default());
         let (mut fail_on_log, mut corrupt, mut releases, mut assertions) =
             (Vec::new(), Vec::new(), Vec::new(), false);
+        let mut integrity_interval = None;
         if let Some(base) = base {
             (start, init, setup, ready, files) =
                 (Some(base.start), base.init, base.setup, base.ready, base.files);
@@ -325,6 +336,15 @@ impl SystemFileReader<'_> {
                 "leader" => leader = self.read_action(key, item),
                 "version" => version = self.read_action(key, item),
                 "integrity" => integrity = self.read_data_check(key, item),
+                "integrity_interval" => {
+                    integrity_interval = self.read_duration(key, item);
+                    if !table.contains_key("integrity") {
+                        self.report(
+                            key,
+                            "`integrity_interval` has no effect without `integrity`".to_owned(),
+                        );
+                    }
+                }
                 "replica_state" => replica_state = self.read_data_check(key, item),
                 "fail_on_log" => fail_on_log = self.read_each(key, item, |_, _, word| word.parse()),
                 "assertions" => assertions = self.read_flag(key, item),
@@ -360,6 +380,7 @@ impl SystemFileReader<'_> {
             leader,
             version,
             integrity,
+            integrity_interval,
             replica_state,
             ports: Default::default(),
             offset: 0,
@@ -530,9 +551,15 @@ impl SystemFileReader<'_> {
         }
     }
 
+    /// Whether the expression of this key says yes or no.
+    pub(super) fn has_condition(&self, key: &str) -> bool {
+        super::operations::has_condition(key)
+            && self.models.iter().all(|model| model.operation(key).is_none())
+    }
+
     pub(super) fn read_expression(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Expression> {
         let source = self.read_word(key, item)?;
-        match Expression::parse(&source, super::operations::has_condition(key.get_ref())) {
+        match Expression::parse(&source, self.has_condition(key.get_ref())) {
             Ok(expression) => Some(expression),
             Err(error) => {
                 let what = format!("`{}`: {}", &**key.get_ref(), super::template::explain(&error));

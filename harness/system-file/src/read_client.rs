@@ -2,11 +2,11 @@
 
 use super::idempotent;
 use super::keys::{self, CLIENT, OPERATION};
-use super::operations::has_condition;
+
 use super::protocol_keys::PROTOCOL_KEYS;
 use super::read::{Item, Key, Promises, SystemFileReader};
 use super::{
-    ClientTable, Expression, LocatedTemplate, OPERATIONS, RequestTemplate, SetupValue, WorkloadTable,
+    CREATE, ClientTable, Expression, LocatedTemplate, OPERATIONS, RequestTemplate, SetupValue, WorkloadTable,
 };
 
 impl SystemFileReader<'_> {
@@ -19,10 +19,18 @@ impl SystemFileReader<'_> {
         let own = workloads
             .iter()
             .flat_map(|table| table.operations.iter().chain(&table.finals));
+        let models = self.models.clone();
+        let modelled = Vec::from_iter(
+            models
+                .iter()
+                .flat_map(|model| &model.operations)
+                .map(|one| one.name.as_str()),
+        );
         let operations: Vec<&str> = OPERATIONS
             .iter()
             .map(|asked| asked.key)
             .chain(own.map(String::as_str))
+            .chain(modelled.iter().copied())
             .collect();
         let mut clients = ClientTable::default();
         let mut pad_line = None;
@@ -51,6 +59,11 @@ impl SystemFileReader<'_> {
                 }
                 "ok" => clients.ok = self.read_expression(key, item),
                 "fail" => clients.fail = self.read_expression(key, item),
+                "refused" if !operations.contains(&name) => clients.refused = self.read_expression(key, item),
+                CREATE if !operations.contains(&name) => {
+                    (clients.create, clients.create_line) =
+                        (self.read_create(key, item), self.line_at(key.span().start))
+                }
                 "version" => clients.version = self.read_expression(key, item),
                 "role" => {
                     (clients.role, clients.role_line) =
@@ -59,8 +72,9 @@ impl SystemFileReader<'_> {
                 "certificate" => clients.certificate = self.read_word(key, item),
                 "insecure" if !operations.contains(&name) => clients.insecure = self.read_flag(key, item),
                 "idempotent" if !operations.contains(&name) => {
-                    clients.idempotent =
-                        self.read_each(key, item, |_, _, word| idempotent::operation(word, workloads))
+                    clients.idempotent = self.read_each(key, item, |_, _, word| {
+                        idempotent::operation(word, workloads, &modelled)
+                    })
                 }
                 "promises" => promise = self.read_promises(key, item),
                 "headers" => clients.headers = self.read_headers(key, item),
@@ -82,6 +96,7 @@ impl SystemFileReader<'_> {
             let message = "`pad` needs `driver`; in a request, write {{ value|pad }}";
             self.add_problem(pad_line, message.to_owned());
         }
+        clients.distribute(&models);
         Some((clients, promise))
     }
 
@@ -93,15 +108,57 @@ impl SystemFileReader<'_> {
     }
 
     fn read_setup_values(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Vec<SetupValue> {
-        let entries = self.read_table(key, item).into_iter().flatten();
-        let values = entries.filter_map(|(name, expression)| {
+        let entries = Vec::from_iter(self.read_table(key, item).into_iter().flatten()).into_iter();
+        let values = entries.clone().filter_map(|(name, expression)| {
+            let earlier = entries.clone().filter(|(other, source)| {
+                other.span().start < name.span().start
+                    && source.get_ref().as_str() == expression.get_ref().as_str()
+            });
             Some(SetupValue {
+                follows: earlier
+                    .max_by_key(|(other, _)| other.span().start)
+                    .map(|(other, _)| other.get_ref().to_string()),
                 name: name.get_ref().to_string(),
                 line: self.line_at(name.span().start),
                 expression: self.read_expression(name, expression)?,
             })
         });
         values.collect()
+    }
+
+    /// Reads `true`, one request, or a list of requests.
+    fn read_create(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> Option<Vec<RequestTemplate>> {
+        if let Some(flag) = item.get_ref().as_bool() {
+            return flag.then(Vec::new);
+        }
+        let items = item.get_ref().as_array();
+        let steps = items.map_or(vec![item], |items| items.iter().collect());
+        let steps = Vec::from_iter(steps.into_iter().filter_map(|item| self.read_request(key, item)));
+        let has_strings = items.is_some_and(|items| !items.iter().all(|item| item.get_ref().is_table()));
+        if has_strings
+            || steps
+                .iter()
+                .any(|step| step.refused.is_some() || step.meaning.is_some() && step.keeps.is_empty())
+        {
+            let example = r#"{ request = "POST /items", keep.id = "json.id" }"#;
+            self.report(
+                key,
+                format!("`create` must be a request, a table such as {example}, or a list of such tables"),
+            );
+        }
+        Some(steps)
+    }
+
+    /// Reads `keep` as its names, and one expression for a table of their values.
+    fn read_kept(&mut self, key: Key<'_, '_>, item: Item<'_, '_>) -> (Vec<String>, Option<Expression>) {
+        let values = self.read_setup_values(key, item);
+        let entries = Vec::from_iter(
+            values
+                .iter()
+                .map(|value| format!("{:?}: ({})", value.name, value.expression.source())),
+        );
+        let table = Expression::parse(&format!("{{{}}}", entries.join(", ")), false);
+        (values.into_iter().map(|value| value.name).collect(), table.ok())
     }
 
     /// Reads one request, or a list of equivalent ones. A list of strings is a request with its expression.
@@ -125,11 +182,17 @@ impl SystemFileReader<'_> {
         };
         let title = format!("[client.{}]", operation.get_ref());
         let (mut text, mut result, mut response, mut headers) = (None, None, None, Vec::new());
+        let (mut refused, mut keeps) = (None, Vec::new());
         for (key, item) in table {
             match &**key.get_ref() {
                 "request" => text = self.read_template(operation, item),
                 "response" => response = self.read_pattern(key, item),
                 "result" => result = self.read_expression(operation, item),
+                "refused" => refused = self.read_expression(key, item),
+                "keep" if table.contains_key("result") => {
+                    self.report(key, "`keep` replaces `result`".to_owned())
+                }
+                "keep" => (keeps, result) = self.read_kept(key, item),
                 "headers" => headers = self.read_headers(key, item),
                 _ => self.report_unknown_key(key, &title, &keys::names(OPERATION)),
             }
@@ -143,12 +206,14 @@ impl SystemFileReader<'_> {
         let captures_value = response.as_ref().is_some_and(|pattern| {
             pattern.captures_len() > 1 && pattern.capture_names().all(|name| name.is_none())
         });
-        if result.is_none() && captures_value && !has_condition(operation.get_ref()) {
+        if result.is_none() && captures_value && !self.has_condition(operation.get_ref()) {
             result = Expression::parse("json", false).ok();
         }
         Some(RequestTemplate {
             response,
             headers,
+            refused,
+            keeps,
             ..RequestTemplate::new(text?, result)
         })
     }

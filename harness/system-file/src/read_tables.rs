@@ -29,7 +29,8 @@ fn operation_name(word: &str) -> Result<String, String> {
     // These have arguments of their own, or another meaning to the built-in driver. Released files may use the newer keys.
     if perjury_workloads::operations::find(word).is_some_and(|row| row.has_special_arguments())
         || [ACCEPTS, ASK].contains(&word)
-        || keys::names(CLIENT).contains(&word) && !["idempotent", "renew_login"].contains(&word)
+        || keys::names(CLIENT).contains(&word)
+            && !["idempotent", "renew_login", "create", "refused"].contains(&word)
     {
         return Err(format!("the name {word:?} is reserved; choose another"));
     }

@@ -23,13 +23,17 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 22] = [
     ("results", "checker nemesis verdict workloads"),
     (
         "harness/engine",
-        "checker disk nemesis results runner verdict workloads",
+        "checker disk model nemesis results runner verdict workloads",
     ),
-    ("harness/system-file", "checker nemesis runner verdict workloads"),
+    ("workloads/model", "checker workloads"),
+    (
+        "harness/system-file",
+        "checker model nemesis runner verdict workloads",
+    ),
     ("harness/clients", "checker runner system-file verdict workloads"),
     (
         "harness/external",
-        "checker clients disk engine inject nemesis relay results runner system-file verdict workloads",
+        "checker clients disk engine inject model nemesis relay results runner system-file verdict workloads",
     ),
     (
         "harness/maelstrom",
@@ -56,7 +60,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 22] = [
     ),
     (
         "harness",
-        "checker clients engine external generals inject maelstrom mining nemesis node results runner search simulator system-file systems verdict workloads",
+        "checker clients engine external generals inject maelstrom mining model nemesis node results runner search simulator system-file systems verdict workloads",
     ),
 ];
 

@@ -22,6 +22,9 @@ pub struct Integrity {
     pub nodes: Vec<String>,
     /// For how long the checks at the end are retried.
     pub limit_ns: u64,
+    /// Those of them that also have to pass under load.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub polled: Vec<String>,
     /// In the order of time.
     pub checks: Vec<IntegrityCheck>,
 }
@@ -49,6 +52,8 @@ pub enum Occasion {
     BeforeFaults,
     /// After the program has restarted.
     Restart,
+    /// While clients are running.
+    UnderLoad,
     /// After the final reads.
     End,
 }
@@ -84,6 +89,7 @@ impl IntegrityCheck {
             Occasion::BeforeFaults => "before any fault",
             Occasion::Restart => "after a restart",
             Occasion::End => "at the end",
+            Occasion::UnderLoad => "under load",
         };
         format!("on {} {when}", self.query.node)
     }
@@ -191,6 +197,16 @@ impl Integrity {
         }
         if self.nodes.is_empty() && !self.during_run().any(IntegrityCheck::is_conclusive) {
             return Some("Not checked: faults damaged the data of every node.".to_owned());
+        }
+        let was_polled = |node: &String| {
+            self.checks.iter().any(|check| {
+                check.occasion == Occasion::UnderLoad && check.query.node == *node && check.is_conclusive()
+            })
+        };
+        if let Some(node) = self.polled.iter().find(|node| !was_polled(node)) {
+            return Some(format!(
+                "The integrity check never completed on {node} under load."
+            ));
         }
         self.nodes
             .iter()

@@ -43,6 +43,8 @@ pub(super) struct Group<'a> {
     /// How many of the confirmed ones might have been confirmed as rejections too.
     inconclusive: u64,
     probes: u64,
+    /// Whether a model has confirmed one of the operations.
+    is_confirmed: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -190,6 +192,7 @@ impl<'a> Comparison<'a> {
                     first_writes: 0,
                     inconclusive: 0,
                     probes: 0,
+                    is_confirmed: false,
                 });
             }
             groups[index].count += seen.count;
@@ -206,6 +209,7 @@ impl<'a> Comparison<'a> {
                 let (group, agrees) = (&mut groups[group_of[index]], facts.agree_with(operation));
                 group.operations.push(operation.id);
                 group.all.add(agrees);
+                group.is_confirmed |= operation.id < responses.confirmed;
                 group.first_writes += u64::from(facts.is_first_change(operation));
                 group.inconclusive += u64::from(agrees == Some(true) && facts.is_inconclusive(operation));
             }
@@ -233,7 +237,11 @@ impl<'a> Comparison<'a> {
             };
             let is_rare = group.count * 4 * FREQUENT < total;
             let doubt = tally.doubt() + if is_rare { TOLERATED_SHARE } else { 0.0 };
-            ((doubt / TOLERATED_SHARE) as u64, u64::MAX - group.count)
+            (
+                !group.is_confirmed,
+                (doubt / TOLERATED_SHARE) as u64,
+                u64::MAX - group.count,
+            )
         };
         groups.sort_by_cached_key(|group| rank(group));
         groups
@@ -352,9 +360,9 @@ impl<'a> Comparison<'a> {
     /// What makes a group unusual.
     fn differences<'g>(&'g self, group: &'g Group<'a>, is_alternative: bool) -> Vec<Difference<'g>> {
         let usual = self.reference(group, is_alternative);
-        let Some(usual) =
-            usual.filter(|usual| !(group.form.is_declared || is_blank(group) && is_blank(usual)))
-        else {
+        let Some(usual) = usual.filter(|usual| {
+            !(group.form.is_declared || group.is_confirmed || is_blank(group) && is_blank(usual))
+        }) else {
             return Vec::new();
         };
         let is_tested = |path: &str| {

@@ -144,6 +144,8 @@ pub struct Responses {
     pub forms: Vec<SeenForm>,
     /// The form of each operation's last response.
     operations: FormNumbers,
+    /// How many of the first operations were made one at a time, and had the outcomes that a model expected.
+    pub confirmed: usize,
     /// The system file's `ok`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ok: Option<String>,

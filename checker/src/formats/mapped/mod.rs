@@ -9,6 +9,7 @@ mod draft;
 mod empty_values;
 mod names;
 mod outcome;
+mod own;
 mod paths;
 mod plan;
 mod rows;
@@ -61,6 +62,15 @@ pub struct ReadContext<'c> {
     pub is_doubt: bool,
     /// The answers to the error, each with its options.
     pub choices: Vec<(&'static str, String)>,
+}
+
+impl ReadContext<'_> {
+    fn require_memory(&self, records: u64, line: u64) -> Result<(), FormatError> {
+        if records.is_multiple_of(1_024) && self.is_out_of_memory.is_some_and(|is_out| is_out()) {
+            return Err(FormatError::input(line, &io::ErrorKind::OutOfMemory.into()));
+        }
+        Ok(())
+    }
 }
 
 /// What this reader adds to a history.
@@ -118,6 +128,20 @@ enum Reader<'o> {
 }
 
 impl<'o> Reader<'o> {
+    fn new(layout: Layout, options: &'o ReadOptions) -> Self {
+        match layout {
+            Layout::Events => Reader::Events(Box::new(EventReader::new(options))),
+            Layout::Operations => Reader::Operations(Box::new(OperationReader::new(options))),
+        }
+    }
+
+    fn finish(self) -> Result<RawHistory, FormatError> {
+        match self {
+            Reader::Events(reader) => reader.finish(),
+            Reader::Operations(reader) => reader.finish(),
+        }
+    }
+
     fn fields(&mut self) -> &mut Fields<'o> {
         match self {
             Reader::Events(reader) => &mut reader.record.fields,
@@ -156,13 +180,13 @@ pub(super) fn read(
         &mut paths,
         options.format == Some(FileFormat::Operations),
     );
+    if !options.own_operations.is_empty() {
+        return own::read(source, paths, classifier, context);
+    }
     let survey = Survey::of(&source, &mut paths, classifier.clone())?;
     let plans = Plan::all(&paths, &survey, &classifier);
     context.draft = Some(Draft::new(&source, &paths, &survey, &plans));
-    let mut reader = match classifier.layout {
-        Layout::Events => Reader::Events(Box::new(EventReader::new(options))),
-        Layout::Operations => Reader::Operations(Box::new(OperationReader::new(options))),
-    };
+    let mut reader = Reader::new(classifier.layout, options);
     let numbers = paths.all[1..]
         .iter()
         .map(|path| reader.fields().number(path.text.as_bytes()));
@@ -223,9 +247,7 @@ impl Pass<'_> {
         context: &mut ReadContext,
     ) -> Result<(), FormatError> {
         self.records += 1;
-        if self.records.is_multiple_of(1_024) && context.is_out_of_memory.is_some_and(|is_out| is_out()) {
-            return Err(FormatError::input(line, &io::ErrorKind::OutOfMemory.into()));
-        }
+        context.require_memory(self.records, line)?;
         let class = match self.classifier.classify(paths, cells) {
             Kind::Client { f, is_invocation, .. } => self
                 .survey
@@ -297,10 +319,7 @@ impl Pass<'_> {
         initial: Option<(String, Value)>,
         context: &ReadContext,
     ) -> Result<RawHistory, FormatError> {
-        let mut raw = match self.reader {
-            Reader::Events(reader) => reader.finish()?,
-            Reader::Operations(reader) => reader.finish()?,
-        };
+        let mut raw = self.reader.finish()?;
         let (layout, survey) = (self.classifier.layout, self.survey);
         let (initial, about_initial) = initial.map_or((None, None), |(path, value)| {
             unclear_values::confirm_initial(&raw, &path, value)

@@ -20,32 +20,12 @@ impl<'r> Record<'r> {
 
     /// The end of an operation that has a duration.
     pub fn computed_end(&self) -> Option<String> {
-        let duration = Some(self.first(Role::Duration)).filter(|duration| !duration.is_nil())?;
-        let parts = [self.first(Role::Start), duration];
-        Some(
-            match (
-                parts.map(whole_number),
-                parts.map(|part| spelling(part).parse::<f64>()),
-            ) {
-                ([Some(start), Some(duration)], _) => start.saturating_add(duration).to_string(),
-                (_, [Ok(start), Ok(duration)]) => (start + duration).to_string(),
-                // The reader reports this as a malformed time.
-                _ => parts.map(spelling).join(" + "),
-            },
-        )
+        end_after(self.first(Role::Start), self.first(Role::Duration))
     }
 
     /// The end, unless it stands for an operation that never returned.
     pub fn end(&self) -> Datum<'r> {
-        let is_huge = |time| whole_number(time).is_some_and(|time| time >= i128::from(i64::MAX / 2));
-        match self.first(Role::End) {
-            Datum::Int(0) if !is_zero(self.first(Role::Start)) => Datum::Nil,
-            Datum::Int(-1) | Datum::Text(b"" | b"0001-01-01T00:00:00Z") | Datum::Symbol(b"Infinity") => {
-                Datum::Nil
-            }
-            end if is_huge(end) && !is_huge(self.first(Role::Start)) => Datum::Nil,
-            end => end,
-        }
+        real_end(self.first(Role::Start), self.first(Role::End))
     }
 
     /// # Errors
@@ -65,6 +45,34 @@ impl<'r> Record<'r> {
                 "record them in one unit",
             )),
         }
+    }
+}
+
+pub(super) fn end_after(start: Datum, duration: Datum) -> Option<String> {
+    let duration = Some(duration).filter(|duration| !duration.is_nil())?;
+    let parts = [start, duration];
+    Some(
+        match (
+            parts.map(whole_number),
+            parts.map(|part| spelling(part).parse::<f64>()),
+        ) {
+            ([Some(start), Some(duration)], _) => start.saturating_add(duration).to_string(),
+            (_, [Ok(start), Ok(duration)]) => (start + duration).to_string(),
+            // The reader reports this as a malformed time.
+            _ => parts.map(spelling).join(" + "),
+        },
+    )
+}
+
+pub(super) fn real_end<'r>(start: Datum<'r>, end: Datum<'r>) -> Datum<'r> {
+    let is_huge = |time| whole_number(time).is_some_and(|time| time >= i128::from(i64::MAX / 2));
+    match end {
+        Datum::Int(0) if !is_zero(start) => Datum::Nil,
+        Datum::Int(-1) | Datum::Text(b"" | b"0001-01-01T00:00:00Z") | Datum::Symbol(b"Infinity") => {
+            Datum::Nil
+        }
+        end if is_huge(end) && !is_huge(start) => Datum::Nil,
+        end => end,
     }
 }
 

@@ -21,7 +21,7 @@ use crate::protocol::text::recognize;
 use crate::protocol::{Connection, Destination, Exchange, Reply, StatusKind, grpc, http, zookeeper};
 use perjury_system_file::padding;
 use perjury_system_file::syntax::is_http;
-use perjury_system_file::{ABORT, PAUSE_MS, PROCESS, RequestTemplate, SEQUENCE, SystemFile};
+use perjury_system_file::{ABORT, CREATE, OBJECT, PAUSE_MS, PROCESS, RequestTemplate, SEQUENCE, SystemFile};
 
 /// The error of a transaction that `--aborts` rolled back.
 const ROLLED_BACK: &str = "rolled back on purpose";
@@ -58,8 +58,13 @@ impl TemplateClient<'_> {
         let operation = self.system_file.clients.operations.get(&request.f);
         let variant = operation.map(|first| first.variants().nth(request.delivery.variant).unwrap_or(first));
         connection.set_pause(Duration::from_millis(request.delivery.pause_ms.into()));
+
         let outcome = match variant {
-            Some(action) if operations::find(&request.f).is_none_or(|row| !row.is_single_request) => {
+            None if request.f == CREATE => self.create(request, connection, deadline, &mut log),
+            Some(action)
+                if request.args.is_some()
+                    || operations::find(&request.f).is_none_or(|row| !row.is_single_request) =>
+            {
                 self.run_sequence(request, action, connection, deadline, &mut log)
             }
             Some(action) if action.uses("version") => {
@@ -89,6 +94,30 @@ impl TemplateClient<'_> {
             raw: if self.raw { raws } else { Vec::new() },
             ..outcome.into_response()
         }
+    }
+
+    /// Creates an object. The result is a table of the values that were kept.
+    fn create(
+        &self,
+        request: &Request,
+        connection: &mut dyn Connection,
+        deadline: Instant,
+        log: &mut Transcript,
+    ) -> Outcome {
+        let mut request = request.clone();
+        for step in self.system_file.clients.create.iter().flatten() {
+            let values = match self.run_sequence(&request, step, connection, deadline, log) {
+                Outcome::Ok(values) => values,
+                other => return other,
+            };
+            for name in &step.keeps {
+                if values[name].is_null() || values[name] == "" {
+                    return Outcome::Unreadable(format!("`keep` found no value for {name} in the response"));
+                }
+                request.object[name] = values[name].clone();
+            }
+        }
+        Outcome::Ok(request.object)
     }
 
     /// Sends an operation's requests in turn. The last response is its result.
@@ -229,6 +258,7 @@ impl TemplateClient<'_> {
             ..shared
         };
         match request.f.as_str() {
+            _ if request.args.is_some() => {}
             "txn" => {
                 let arguments = [
                     (ABORT, Value::from(request.delivery.aborts)),
@@ -253,6 +283,9 @@ impl TemplateClient<'_> {
                 .into_iter()
                 .filter(|(name, _)| self.system_file.takes_argument(action, name));
             context = context! { ..Value::from_pairs(taken), ..context };
+        }
+        if let Some(variables) = variables_of(request) {
+            context = context! { ..variables, ..context };
         }
         let size = Value::from_pairs([(padding::SIZE_VARIABLE, request.delivery.value_size)]);
         let context = context! { ..size, ..context };
@@ -333,6 +366,8 @@ impl TemplateClient<'_> {
         log: &mut Transcript,
     ) -> Outcome {
         log.details = None;
+        let (variables, mut rules) = (variables_of(request), rules);
+        rules.variables = variables.as_ref();
         let Exchange::Answered(reply) = exchange else {
             return rules.interpret(exchange).outcome;
         };
@@ -359,6 +394,17 @@ impl TemplateClient<'_> {
         });
         decision.outcome
     }
+}
+
+/// The arguments of a model's operation, and what `create` has kept.
+fn variables_of(request: &Request) -> Option<Value> {
+    (request.args.is_some() || !request.object.is_null()).then(|| {
+        let all = request.args.iter().chain(request.object.as_object()).flatten();
+        let all = all
+            .map(|(name, value)| (name.as_str(), value))
+            .chain([(OBJECT, &request.object)]);
+        Value::from_pairs(all.map(|(name, value)| (name, Value::from(Serde(value)))))
+    })
 }
 
 fn without_padding(system_file: &SystemFile, outcome: Outcome, request: &Request) -> Outcome {

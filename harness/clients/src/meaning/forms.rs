@@ -96,9 +96,16 @@ impl Forms {
             values: table.fields.entry((rules.f.to_owned(), meaning)).or_default(),
             data: match rules.result {
                 _ if !is_data => Vec::new(),
-                Some(result) if result.uses("json") => result.json_paths().collect(),
+                // The other numbers in the response depend on the state too.
+                Some(result) if result.uses("json") && !rules.is_modelled => result.json_paths().collect(),
                 _ => vec![&[]],
             },
+            codes: rules
+                .refused
+                .iter()
+                .flat_map(|rule| rule.json_paths())
+                .filter(|path| !path.is_empty())
+                .collect(),
             has_result: meaning != Meaning::Nothing,
             key: rules.key,
             secrets,
@@ -230,6 +237,8 @@ struct Outliner<'a> {
     values: &'a mut HashMap<String, Values>,
     /// The fields that the result is computed from.
     data: Vec<&'a [&'static str]>,
+    /// The fields that `refused` reads, which are no data.
+    codes: Vec<&'a [&'static str]>,
     /// Whether that result is not empty.
     has_result: bool,
     key: &'a str,
@@ -295,7 +304,8 @@ impl Outliner<'_> {
     }
 
     fn outline<'j>(&mut self, value: &'j Json, path: &mut Vec<&'j str>) -> Json {
-        let is_read = self.data.iter().any(|data| path.starts_with(data));
+        let is_read = self.data.iter().any(|data| path.starts_with(data))
+            && !self.codes.iter().any(|code| path == code);
         match value {
             _ if is_read && self.is_result(value) || path.len() > MAX_DEPTH => DATA.into(),
             Json::Object(fields) => {

@@ -97,6 +97,11 @@ pub struct Rules<'a> {
     is_client: bool,
     ok: Option<&'a Expression>,
     fail: Option<&'a Expression>,
+    refused: Option<&'a Expression>,
+    /// Whether a model checks the outcome.
+    is_modelled: bool,
+    /// The arguments and the kept values, which expressions can use too.
+    pub(crate) variables: Option<&'a Value>,
     /// The expression that gives the result.
     pub(crate) result: Option<&'a Expression>,
 }
@@ -111,6 +116,9 @@ impl<'a> Rules<'a> {
             is_client: false,
             ok: None,
             fail: None,
+            refused: None,
+            is_modelled: false,
+            variables: None,
             result,
         }
     }
@@ -137,6 +145,8 @@ impl<'a> Rules<'a> {
         Rules {
             f,
             key,
+            refused: request.and_then(|request| request.refused.as_ref()),
+            is_modelled: system_file.modelled(f).is_some(),
             result: request.and_then(|request| request.meaning.as_ref()),
             ..Self::of_line(system_file, Purpose::of_operation(system_file, f), true)
         }
@@ -146,6 +156,7 @@ impl<'a> Rules<'a> {
     pub(crate) fn for_earlier_request(self) -> Self {
         Rules {
             purpose: Purpose::Write,
+            refused: None,
             result: None,
             ..self
         }
@@ -161,8 +172,22 @@ impl<'a> Rules<'a> {
             .is_ok_and(|value| is_true(&value))
     }
 
+    /// Whether `refused` holds. Of an error that may be a failure, it also has to name the status or the text: `not json.success`
+    /// holds for a timeout too.
+    fn refuses(&self, reply: &Reply) -> bool {
+        let may_be_failure = reply.error.is_some()
+            && (!(200..500).contains(&reply.status) || matches!(reply.status, 401 | 408 | 429));
+        self.refused.is_some_and(|rule| {
+            self.accepts(rule, reply) && !(may_be_failure && self.accepts(rule, &table::other_error(reply)))
+        })
+    }
+
     fn context(&self, reply: &Reply) -> Value {
-        context! { key => self.key, operation => self.f, ..answer_context(reply) }
+        let own = context! { key => self.key, operation => self.f, ..answer_context(reply) };
+        match self.variables {
+            Some(variables) => context! { ..own, ..variables.clone() },
+            None => own,
+        }
     }
 }
 

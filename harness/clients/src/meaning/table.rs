@@ -37,7 +37,7 @@ struct Row {
     applies: fn(&Case<'_>) -> Result<Option<Outcome>, String>,
 }
 
-static TABLE: [Row; 17] = [
+static TABLE: [Row; 18] = [
     Row {
         name: "fail",
         when: "`fail` is true",
@@ -50,6 +50,13 @@ static TABLE: [Row; 17] = [
             let holds = it.holds("fail", it.rules.fail.filter(|fail| !accepts_any_error(fail)))?;
             Ok((holds == Some(true)).then(|| Outcome::Failed(format!("{CLAIMED}{}", it.summary()))))
         },
+    },
+    Row {
+        name: "refusal",
+        when: "`refused` is true; of a server error, 401, 408 or 429, it has to name the status, code or text",
+        outcome: "definite failure, which the model has to explain",
+        covers: &[OPERATIONS],
+        applies: |it| Ok(it.rules.refuses(it.reply).then(precondition)),
     },
     Row {
         name: "precondition",
@@ -236,6 +243,10 @@ static TABLE: [Row; 17] = [
 
 pub(super) fn decide(rules: &Rules<'_>, exchange: &Exchange) -> Decision {
     let (rule, outcome) = match exchange {
+        // SQL reports a violated constraint like this, beginning with its code.
+        Exchange::NotDone(why) if rules.refused.is_some() && rules.refuses(&error_with_code(why)) => {
+            ("refusal", precondition())
+        }
         Exchange::NotDone(why) => (NOT_SENT, Outcome::Failed(why.clone())),
         Exchange::Unknown(why) => (NO_RESPONSE, Outcome::Indeterminate(why.clone())),
         Exchange::Answered(reply) => {
@@ -473,6 +484,7 @@ impl Case<'_> {
             // 0 is the default of an integer field.
             Read | Watch
                 if result == 0
+                    && !self.rules.is_modelled
                     && self.reply.format == Format::Message
                     && conventions::is_missing(&self.reply.json) =>
             {
@@ -496,6 +508,32 @@ fn compacted() -> Outcome {
 
 fn unforeseen_error() -> Reply {
     Reply::of_error("?".to_owned(), "?".to_owned())
+}
+
+fn error_with_code(text: &str) -> Reply {
+    let code = text.split([' ', ':']).next().unwrap_or_default();
+    Reply::of_error(code.to_owned(), text.to_owned())
+}
+
+/// An error with the same flags, but with another status, code and text.
+pub(super) fn other_error(reply: &Reply) -> Reply {
+    fn reword(value: &Json) -> Json {
+        match value {
+            Json::String(_) => "?".into(),
+            Json::Number(_) => 599.into(),
+            Json::Array(all) => all.iter().map(reword).collect(),
+            Json::Object(fields) => fields
+                .iter()
+                .map(|(name, value)| (name.clone(), reword(value)))
+                .collect(),
+            other => other.clone(),
+        }
+    }
+    Reply {
+        status: if reply.status == 0 { 0 } else { 599 },
+        json: reword(&reply.json),
+        ..unforeseen_error()
+    }
 }
 
 fn is_negative(result: &Json) -> bool {

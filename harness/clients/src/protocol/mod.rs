@@ -85,6 +85,15 @@ pub enum Exchange {
 const NO_RESPONSE: [&str; 3] = ["timeout", "connection-refused", "connection-reset"];
 
 impl Exchange {
+    /// The response in one line, or why there is none.
+    pub fn describe(&self, limit: usize) -> String {
+        match self {
+            Exchange::Answered(reply) => reply.summary_line(limit),
+            Exchange::NotDone(why) => format!("nothing was sent: {why}"),
+            Exchange::Unknown(why) => format!("no response: {why}"),
+        }
+    }
+
     /// Whether the server responded. `stated` is [`Connection::last_contact`]. A proxy may reject a request by closing the
     /// connection, so that decides nothing.
     pub fn contact(&self, stated: Contact) -> Contact {

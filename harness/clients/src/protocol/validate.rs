@@ -79,11 +79,7 @@ fn misrouted(system_file: &SystemFile, protocol: Option<Protocol>) -> Vec<&Locat
 
 /// The requests of all operations.
 pub(super) fn operations(system_file: &SystemFile) -> impl Iterator<Item = &RequestTemplate> {
-    system_file
-        .clients
-        .operations
-        .values()
-        .flat_map(RequestTemplate::variants)
+    system_file.clients.requests()
 }
 
 /// The requests under `[node]` that use the clients' protocol.

@@ -91,7 +91,7 @@ fn has_older_data(restarter: &Restarter<'_>, attempt: &Attempt, at_ns: u64) -> R
     );
     let has_read = run.began(Phase::Main).is_some() || run.has_final_reads;
     // A checker of the user cannot be run on a part of the history.
-    let needs_own_checker = run.test.has_own_operations
+    let needs_own_checker = run.test.has_own_operations && !run.test.has_model
         || run
             .checked
             .findings

@@ -3,31 +3,35 @@
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::time::Instant;
 
-use perjury_checker::history::PRECONDITION_FAILED;
+use perjury_checker::history::{ACKNOWLEDGED, PRECONDITION_FAILED};
 use perjury_checker::{Function, Value};
 use perjury_clients::protocol::secrets::Secrets;
+use perjury_model::{Model, ModelWorkload};
 use perjury_nemesis::Node;
 use perjury_runner::{Answer, FinishedTest, Input, PROBE_KEY, Receipt};
 use perjury_verdict::UnreadableResponses;
 use perjury_verdict::requests::Contact;
+use perjury_verdict::{DoubtKind, Phase};
 use perjury_workloads::Call;
 use perjury_workloads::kafka::{COMPACTED, LOG_TXN, WATCH, WATCH_MS};
 use serde_json::Value as Json;
 
+use super::objects::{Next, Objects};
 use super::responses::HeldResponses;
 use super::sessions::Sessions;
 use super::stray_values::StrayValues;
 use crate::load::{Deliveries, Resends};
 use crate::unreadable::Unreadable;
 use perjury_clients::meaning::{Offsets, Outcome, history_result, is_false, without_objects};
-use perjury_clients::message::{PRECONDITION, Request, Response, is_unsent};
+use perjury_clients::message::{PRECONDITION, RawExchange, Request, Response, is_unsent};
 use perjury_clients::protocol::abbreviate;
 use perjury_system_file::padding;
 use perjury_system_file::{SystemFile, key_of, required_keys};
 
 const MAX_PLACEHOLDER_CHARS: usize = 60;
+
+const MAX_EXCHANGE_CHARS: usize = 240;
 
 /// Probes write values above this, which no workload reaches.
 const FIRST_PROBE_VALUE: i64 = 1 << 30;
@@ -130,6 +134,10 @@ pub(super) struct Calls {
     deliveries: Deliveries,
     pub resends: Resends,
     pub sessions: Sessions,
+    pub objects: Objects,
+    model: Option<Arc<Model>>,
+    /// The requests of the latest call in the opening of a model's test.
+    last_exchanges: Vec<RawExchange>,
     /// The node of each pending attempt. With roles, it may be another than the runner chose.
     recipients: HashMap<u64, Node>,
     pub held: HeldResponses,
@@ -149,8 +157,13 @@ impl Calls {
         Calls {
             system_file: Arc::clone(system_file),
             secrets: Arc::clone(secrets),
+            objects: Objects::new(system_file),
+            model: system_file.model(&workload).cloned(),
+            last_exchanges: Vec::new(),
             workload,
-            offers_read: !system_file.clients.embedded && operations.iter().any(|f| f == "read"),
+            offers_read: system_file.modelled("read").is_none()
+                && !system_file.clients.embedded
+                && operations.iter().any(|f| f == "read"),
             deliveries,
             resends,
             sessions: Sessions::default(),
@@ -167,6 +180,12 @@ impl Calls {
     /// The runner's probes are reads. A system without those gets one of the workload's operations, on the probes' key.
     /// Returns `None` if no operation is known to be harmless.
     pub(super) fn adapt_probe(&self, call: Call, attempt: u64) -> Option<Call> {
+        if let Some(model) = self.model.as_ref().filter(|_| call.f == Function::Read) {
+            return ModelWorkload::probe(model).map(|read| Call {
+                key: call.key,
+                ..read
+            });
+        }
         if call.f != Function::Read || &*call.key != PROBE_KEY || self.offers_read {
             return Some(call);
         }
@@ -204,8 +223,11 @@ impl Calls {
             }
             .to_owned(),
             key: call.key.to_string(),
+
+            raw: self.model.is_some() && !has_driver && self.resends.phase == Phase::Start,
             // An attempt that follows a rejected one has less time.
-            listen_ms: (call.f.name() == WATCH).then(|| WATCH_MS.min(addressed.timeout_ms * 2 / 3)),
+            listen_ms: (call.f.name() == WATCH && self.model.is_none())
+                .then(|| WATCH_MS.min(addressed.timeout_ms * 2 / 3)),
             ..addressed
         };
         match (&call.f, &call.value) {
@@ -216,6 +238,10 @@ impl Calls {
             (_, value) => request.value = to_json(value),
         }
         self.responses.strays.on_request(&request);
+        request.args = self
+            .model
+            .as_ref()
+            .and_then(|model| Some(model.operation(&request.f)?.named_arguments(&request.value)));
         request.request_id = self.new_request_id(&request.f);
         request.connection = self.deliveries.connection(&request, is_ending);
         if !has_driver {
@@ -226,6 +252,10 @@ impl Calls {
             for argument in [&mut request.value, &mut request.old, &mut request.new] {
                 padding::pad_argument(argument, size);
             }
+        }
+        if self.model.is_some() && request.key == PROBE_KEY && self.system_file.clients.create.is_none() {
+            // Only the workload's keys are sure to exist.
+            "k0".clone_into(&mut request.key);
         }
         request
     }
@@ -243,10 +273,28 @@ impl Calls {
         self.recipients.get(&attempt).copied()
     }
 
-    /// Returns the first attempt of an operation, as it is to be sent.
-    pub fn begin(&mut self, request: Request, recipient: Node) -> Request {
+    /// Returns the first step of an attempt.
+    pub fn begin(&mut self, request: Request, recipient: Node) -> Next {
         self.recipients.insert(request.id, recipient);
-        self.resends.begin(request, Instant::now())
+        self.objects.prepare(request)
+    }
+
+    /// Adds the objects and the unreadable responses to a run's results, and its exchange to a disagreement with the model.
+    pub fn finish_run(&mut self, finished: &mut FinishedTest) {
+        self.responses.finish(finished);
+        finished.set_objects(std::mem::take(&mut self.objects.created));
+        finished.doubts.extend(self.objects.doubts(&self.system_file));
+        for doubt in finished
+            .doubts
+            .iter_mut()
+            .filter(|one| one.kind == DoubtKind::WrongModel)
+        {
+            for RawExchange { sent, got } in &self.last_exchanges {
+                let [sent, got] = [sent, &got.describe(usize::MAX)]
+                    .map(|text| abbreviate(&self.secrets.redact(text), MAX_EXCHANGE_CHARS));
+                doubt.message += &format!("\nrequest: {sent}\nresponse: {got}");
+            }
+        }
     }
 
     /// The runner's input for the response to a call, and the node that handled it.
@@ -259,6 +307,9 @@ impl Calls {
             .finish(attempt, response.ok && call.is_some());
         let call = call?;
         self.sessions.on_response(&response);
+        if &*call.key != PROBE_KEY {
+            self.last_exchanges.clone_from(&response.raw);
+        }
         let responder = response
             .node
             .as_deref()
@@ -318,7 +369,9 @@ impl Calls {
                 Ok(failure(PRECONDITION_FAILED))
             }
             Outcome::Ok(result) => self.value_of(call, result).map(success),
-            Outcome::Failed(why) if why == PRECONDITION && f == "acquire" && is_probe => {
+            Outcome::Failed(why)
+                if why == PRECONDITION && (f == "acquire" || self.model.is_some()) && is_probe =>
+            {
                 Ok(success(Value::Nil))
             }
             Outcome::Failed(why)
@@ -350,6 +403,10 @@ impl Calls {
 
     /// The value of a successful call in the history, or why its result is unreadable.
     fn value_of(&mut self, call: &Call, result: Json) -> Result<Value, Unreadable> {
+        if let Some(model) = &self.model {
+            let operation = model.operation(call.f.name());
+            return Ok(operation.map_or(ACKNOWLEDGED.into(), |one| one.history_result(&result)));
+        }
         let result = match call.f {
             _ if self.messaging_probe().is_some() && &*call.key == PROBE_KEY => Json::Null,
             _ if self.system_file.own_workload(&self.workload).is_some() => without_objects(result),

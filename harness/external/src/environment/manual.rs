@@ -11,6 +11,7 @@ use perjury_runner::{FaultEffect, Input};
 use serde_json::Value as Json;
 
 use super::ExternalCluster;
+use super::objects::Next;
 use super::queries::{QueryPurpose, result_of};
 use perjury_clients::meaning::Purpose;
 use perjury_clients::message::{Delivery, Request, Response};
@@ -99,17 +100,35 @@ impl ExternalCluster {
             node: self.layout.client_node(&self.system_file, node).to_string(),
             leader: self.known_leader().map(|leader| leader.to_string()),
             f: f.to_owned(),
+            args: self
+                .system_file
+                .modelled(f)
+                .map(|one| one.named_arguments(&value)),
+            object: Json::Null,
             key: key.to_owned(),
             value,
             old,
             new,
             timeout_ms: limit.as_millis() as u64,
-            listen_ms: (f == "watch").then_some(LISTEN_MS),
+            listen_ms: (f == "watch" && self.system_file.modelled(f).is_none()).then_some(LISTEN_MS),
             raw: self.drivers.user.is_none(),
             setup: self.layout.from_setup.clone(),
             delivery,
         };
         self.calls.sessions.number(&self.system_file, &mut request);
+        let mut next = self.calls.objects.prepare(request);
+        loop {
+            match next {
+                Next::Respond(response) => return Ok(response),
+                Next::Create(request) | Next::Send(request) => {
+                    let response = self.exchange(request, limit)?;
+                    next = self.calls.objects.on_response(response, 0);
+                }
+            }
+        }
+    }
+
+    fn exchange(&mut self, request: Request, limit: Duration) -> Result<Response, StartError> {
         let driver = self.drivers.for_operations();
         driver
             .send(&request)
@@ -122,6 +141,7 @@ impl ExternalCluster {
                 why += &format!("; its last output:\n{last}");
             }
             Response {
+                id: request.id,
                 info: Some(why),
                 ..Response::default()
             }

@@ -16,6 +16,7 @@ mod login;
 mod logs;
 mod manual;
 mod node_data;
+mod objects;
 mod old_data;
 mod outside_files;
 pub(super) mod outside_reads;
@@ -66,7 +67,7 @@ use perjury_inject::host::guard::Guard;
 use perjury_inject::host::supervisor::Report;
 use perjury_inject::net::relay::Relay;
 use perjury_inject::net::{Address, Net};
-use perjury_system_file::{SystemFile, required_keys};
+use perjury_system_file::{CREATE, SystemFile, required_keys};
 use programs::Programs;
 use queries::{Querier, Queries};
 use readiness::Readiness;
@@ -480,8 +481,11 @@ fn addresses(
 /// The operations of a workload that are not among those of a driver.
 pub fn missing_operations<'a>(known: &[String], system_file: &'a SystemFile, workload: &str) -> Vec<&'a str> {
     // Drivers get `read` for both lists and registers.
-    let is_built_in = system_file.own_workload(workload).is_none();
-    let asked = system_file.operations_of(workload).into_iter();
+    let is_built_in = system_file.own_workloads().all(|own| own != workload);
+    let asked = system_file
+        .operations_of(workload)
+        .into_iter()
+        .chain(system_file.clients.create.as_ref().map(|_| CREATE));
     asked
         .map(|key| {
             if key == "members" && is_built_in {

@@ -100,6 +100,9 @@ impl ExternalCluster {
             harmless_lines,
         });
         self.data_checks.before_faults = baseline;
+        self.calls
+            .objects
+            .resume(restart.checkpoint.objects.clone(), start_ns);
         for index in 0..self.layout.processes.len() {
             self.programs.get_mut(index).starts = 1;
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use perjury_checker::Value;
+use perjury_checker::{Function, Value};
 use perjury_engine::NodeData;
 use perjury_engine::event_loop::{self, Cluster, Inbox, Step};
 use perjury_inject::host::guard::Guard;
@@ -17,6 +17,7 @@ use perjury_verdict::DiskConflictKind;
 use perjury_verdict::output::NodeOutput;
 
 use super::node_data::StoppedCluster;
+use super::objects::Next;
 use super::outside_state::Watch;
 use super::queries::{FIRST_QUERY_ID, QueryPurpose};
 use super::sessions::Sessions;
@@ -62,7 +63,7 @@ impl ExternalCluster {
     /// Completes the checks of the nodes' data, and stops the cluster. Returns what that data and the nodes' own output show.
     pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
         let data = self.finish_data_checks(finished);
-        self.calls.responses.finish(finished);
+        self.calls.finish_run(finished);
         finished.responses.forms.extend(self.forms());
         finished.responses.ok = self
             .system_file
@@ -153,8 +154,24 @@ impl ExternalCluster {
         }))
     }
 
-    /// Passes the response to a client's attempt on to the runner.
     fn on_response(&mut self, response: Response, inbox: &mut Inbox) {
+        let now_ns = self.start_ns() + inbox.now_ns();
+        let next = self.calls.objects.on_response(response, now_ns);
+        self.proceed(next, inbox);
+    }
+
+    fn proceed(&mut self, next: Next, inbox: &mut Inbox) {
+        match next {
+            Next::Create(request) => self.drivers.send(request),
+            Next::Send(request) => self
+                .drivers
+                .send(self.calls.resends.begin(request, Instant::now())),
+            Next::Respond(response) => self.report(response, inbox),
+        }
+    }
+
+    /// Passes the response to a client's attempt on to the runner.
+    fn report(&mut self, response: Response, inbox: &mut Inbox) {
         let Some(response) = self.calls.resends.on_response(response, Instant::now()) else {
             return;
         };
@@ -303,11 +320,15 @@ impl Cluster for ExternalCluster {
             ..Request::default()
         };
         let request = self.calls.request_for(&call, request, self.procedures.is_ending);
-        self.old_data.note_request(&request);
+        if self.system_file.clients.create.is_none() {
+            self.old_data.note_request(&request);
+        }
         self.exits.is_in_trial |=
-            self.calls.resends.phase == Phase::Start && request.f == "write" && request.key != PROBE_KEY;
-        self.drivers.send(self.calls.begin(request, node));
+            self.calls.resends.phase == Phase::Start && call.f == Function::Write && request.key != PROBE_KEY;
+
         inbox.await_answer(id, call, Duration::from_millis(attempt.timeout_ms) + GRACE);
+        let next = self.calls.begin(request, node);
+        self.proceed(next, inbox);
     }
 
     fn inject_fault(&mut self, id: u32, fault: ResolvedFault, _: &mut Inbox) {

@@ -232,7 +232,7 @@ impl ExternalCluster {
         let Some(reply) = response.reply() else {
             return false;
         };
-        let mut has_found = false;
+        let (mut has_found, known) = (false, self.layout.from_setup.clone());
         for (index, value) in self.system_file.clients.from_setup.iter().enumerate() {
             // An expression may fail on the response to another line.
             let found = value
@@ -242,7 +242,12 @@ impl ExternalCluster {
             let text = text_of(&found).trim().to_owned();
             if !text.is_empty()
                 && (replaces && self.system_file.clients.renews(&value.name)
-                    || !self.layout.from_setup.contains_key(&value.name))
+                    || !known.contains_key(&value.name)
+                    || !replaces
+                        && value
+                            .follows
+                            .as_ref()
+                            .is_some_and(|other| known.get(other) == known.get(&value.name)))
             {
                 has_found = true;
                 self.secrets.add_from_setup(index, &text);

@@ -15,6 +15,8 @@ pub fn obstacle(spec: &TestSpec, system_file: &SystemFile, workload: &str) -> Op
         Some("it needs the workload register or cas")
     } else if system_file.has_fixed_keys {
         Some("the system file has `fixed_keys`")
+    } else if system_file.key_limit(workload).is_some() {
+        Some("the requests do not distinguish further keys")
     } else if system_file.workloads.iter().any(|table| table.name == workload) {
         Some("the system file has its own checker for this workload")
     } else if !matches!(promise, Promise::Linearizable | Promise::Regular) {
@@ -31,7 +33,12 @@ pub fn obstacle(spec: &TestSpec, system_file: &SystemFile, workload: &str) -> Op
 pub fn choose(spec: &TestSpec, system_file: &SystemFile, workload: &str) -> Result<bool> {
     match (spec.load.fresh_keys, obstacle(spec, system_file, workload)) {
         // A regression file may be older than that key.
-        (_, Some(_)) if system_file.has_fixed_keys && !spec.load.requires_fresh_keys => Ok(false),
+        (_, Some(_))
+            if (system_file.has_fixed_keys || system_file.key_limit(workload).is_some())
+                && !spec.load.requires_fresh_keys =>
+        {
+            Ok(false)
+        }
         (Some(true), Some(reason)) => Err(Error::Usage(format!("--fresh-keys does not apply: {reason}"))),
         (given, obstacle) => Ok(given.unwrap_or(obstacle.is_none() && spec.keys.is_none())),
     }

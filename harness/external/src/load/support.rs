@@ -53,7 +53,7 @@ pub fn obstacle(
     let file = &system_file.file;
     let mut transactions = requests(system_file, "txn");
     match option {
-        LoadOption::ColdKeys => None,
+        LoadOption::ColdKeys => system_file.key_limit(workload).map(|(f, _)| format!("`{f}` ignores further keys")),
         LoadOption::Bursts | LoadOption::Pipeline if system_file.max_outage.is_some() => {
             Some(format!("{file} has `max_outage`, and idle clients would prolong an outage"))
         }

@@ -18,13 +18,13 @@ use perjury_engine::{
 };
 use perjury_inject::net::NetworkKind;
 use perjury_inject::remote::LEASE;
+use perjury_model::Model;
 use perjury_nemesis::faults::{graceful_restart, lost_response, upgrade};
 use perjury_nemesis::paced::Until;
 use perjury_nemesis::{Nemesis, kinds, list_nodes};
 use perjury_results::{SystemFileRecord, TestRecord, failpoints};
 use perjury_runner::{External, Failover, FinishedTest, Runner};
 use perjury_verdict::{Circumstance, Incident};
-use perjury_workloads::defined::DefinedWorkload;
 use perjury_workloads::{Workload, guarantees_of};
 
 use super::crash_states::{self, Site};
@@ -119,6 +119,9 @@ impl ExternalSystem {
         let runner = self.runner(record, &system_file, false)?;
         if let Some(timing) = describe_timing(record, &system_file) {
             context.events.note(timing);
+        }
+        if let Some(limit) = workloads::describe_key_limit(&system_file, &record.workload) {
+            context.events.note(format_args!("warning: {limit}"));
         }
         let plural = if record.nodes == 1 { "" } else { "s" };
         context.events.note(format_args!(
@@ -409,18 +412,16 @@ impl Environment for ExternalSystem {
         match &self.workload {
             Some(build) => Ok(build()),
             None if is_embedded && record.workload == CUSTOM_WORKLOAD => Err(needs_its_program(record)),
-            None => perjury_workloads::build(&record.workload, &options).or_else(|unknown| {
-                let system_file = parse_stored(record)?;
-                let table = system_file
-                    .own_workload(&record.workload)
-                    .ok_or_else(|| Error::usage(unknown))?;
-                Ok(Box::new(DefinedWorkload::new(
-                    &table.operations,
-                    &table.finals,
-                    &options,
-                )))
-            }),
+            None => match parse_stored(record) {
+                Ok(system_file) => workloads::build(&system_file, &record.workload, options),
+                // Redaction may have damaged the stored text, which the check of a built-in workload does not need.
+                Err(error) => perjury_workloads::build(&record.workload, &options).map_err(|_| error),
+            },
         }
+    }
+
+    fn model(&self, record: &TestRecord) -> Option<Arc<Model>> {
+        parse_stored(record).ok()?.model(&record.workload).cloned()
     }
 
     fn explain(&self, record: &TestRecord, history: &History) -> Option<Finding> {

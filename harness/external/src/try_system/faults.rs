@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 
 use super::availability::ATTEMPT_LIMIT;
 use super::markers::Marker;
-use super::{Answer, Result, Trial, describe_response};
+use super::{Answer, Result, Trial};
 use perjury_clients::message::RawExchange;
 use perjury_clients::protocol::Exchange;
 
@@ -166,7 +166,7 @@ impl Trial<'_, '_> {
                 let hint = match &raw {
                     Some(raw) => format!(
                         "the response was {}. If that is an error, add under [client]: {}",
-                        describe_response(&raw.got),
+                        raw.got.describe(super::MAX_SHOWN_CHARS),
                         suggest_ok(Some(raw))
                     ),
                     None => "a driver must report success only if the system did".to_owned(),

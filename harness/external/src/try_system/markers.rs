@@ -79,6 +79,14 @@ impl<'a> Trial<'a, '_> {
             Marker::Transaction(step) => (String::new(), json!([[step, key_of(id), id]])),
             Marker::Value { write: LOG_TXN, .. } => (String::new(), json!([["send", key_of(id), id]])),
             Marker::Counter => (key_of(id), json!(1)),
+            Marker::Opaque(f) if self.system_file.modelled(f).is_some() => {
+                let number = if self.system_file.clients.create.is_some() {
+                    id
+                } else {
+                    0
+                };
+                (format!("k{number}"), self.marker_arguments.clone())
+            }
             Marker::Opaque(f @ "generate") if !self.is_own(f) => (key_of(id), Json::Null),
             Marker::Value { .. } | Marker::Opaque(_) => (key_of(id), json!(id)),
         };

@@ -10,6 +10,7 @@ mod faults;
 mod markers;
 mod messaging;
 mod missing_key;
+mod models;
 mod network;
 mod registers;
 mod report;
@@ -109,6 +110,7 @@ impl Answer {
 struct Sent {
     raw: Vec<RawExchange>,
     is_read: bool,
+    is_modelled: bool,
     handled_by: Node,
     timed_out: bool,
 }
@@ -131,6 +133,8 @@ pub struct Trial<'a, 'o> {
     leaders: usize,
     /// The first kind of write that was found to work.
     marker: Option<Marker<'a>>,
+    /// Its arguments, if it is a model's operation.
+    marker_arguments: Json,
     /// The messages that were dequeued in search of a marker.
     dequeued: Vec<Json>,
     /// Whether the cluster has recovered from every fault so far.
@@ -160,6 +164,7 @@ impl<'a, 'o> Trial<'a, 'o> {
             last: Sent {
                 raw: Vec::new(),
                 is_read: false,
+                is_modelled: false,
                 handled_by: Node(1),
                 timed_out: false,
             },
@@ -169,6 +174,7 @@ impl<'a, 'o> Trial<'a, 'o> {
             has_shown_log: false,
             leaders: 0,
             marker: None,
+            marker_arguments: Json::Null,
             dequeued: Vec::new(),
             is_healthy: true,
             faults_tried: 0,
@@ -189,6 +195,7 @@ impl<'a, 'o> Trial<'a, 'o> {
         self.try_transactions()?;
         self.try_deliveries()?;
         self.try_messaging()?;
+        self.try_models()?;
         self.try_own_workloads()?;
         self.try_remaining_operations()?;
         if self.marker.is_none() {
@@ -252,13 +259,14 @@ impl<'a, 'o> Trial<'a, 'o> {
     }
 
     fn has_operation(&self, f: &str) -> bool {
-        self.cluster.operations().iter().any(|one| one == f)
+        self.cluster.operations().iter().any(|one| one == f) && self.system_file.modelled(f).is_none()
     }
 
     /// Whether a custom workload sends this operation. Its name then implies nothing about its meaning.
     fn is_own(&self, f: &str) -> bool {
         let mut tables = self.system_file.workloads.iter();
         tables.any(|table| table.operations.iter().any(|own| own == f))
+            || self.system_file.modelled(f).is_some()
     }
 
     fn start_timeout(&self) -> Duration {
@@ -303,6 +311,7 @@ impl<'a, 'o> Trial<'a, 'o> {
         let handled_by = response.node.and_then(|name| name.parse().ok());
         self.last = Sent {
             raw: response.raw,
+            is_modelled: self.system_file.modelled(f).is_some(),
             is_read: matches!(f, "read" | "members" | "dequeue"),
             handled_by: handled_by
                 .filter(|node| self.nodes.contains(node))
@@ -399,12 +408,13 @@ impl<'a, 'o> Trial<'a, 'o> {
             self.report
                 .line(&format!("    → {}", abbreviate(&sent, MAX_SHOWN_CHARS)))?;
             self.report
-                .line(&format!("    ← {}", describe_response(&raw.got)))?;
+                .line(&format!("    ← {}", raw.got.describe(MAX_SHOWN_CHARS)))?;
         }
         let meaning = match answer {
             Answer::Ok(Json::Null) if self.last.is_read => "succeeded: no value".to_owned(),
             Answer::Ok(Json::Null) => "succeeded".to_owned(),
             Answer::Ok(value) => format!("succeeded: {value}"),
+            Answer::Failed(_) if answer.is_declined() && self.last.is_modelled => "refused".to_owned(),
             Answer::Failed(why) => format!("definitely failed: {why}"),
             Answer::Unknown(why) => format!("indeterminate: {why}"),
         };
@@ -449,7 +459,8 @@ impl<'a, 'o> Trial<'a, 'o> {
     /// Sends the operations that no check has used, for example because their counterpart is missing.
     fn try_remaining_operations(&mut self) -> Result<()> {
         for f in self.cluster.operations().to_vec() {
-            if self.tried.contains(&f) || f == perjury_clients::message::PIPELINE {
+            let creates = f == perjury_model::CREATE && self.system_file.clients.create.is_some();
+            if self.tried.contains(&f) || creates || f == perjury_clients::message::PIPELINE {
                 continue;
             }
             if !OPERATIONS.iter().any(|known| known.key == f) {
@@ -488,13 +499,5 @@ impl<'a, 'o> Trial<'a, 'o> {
             Exchange::Answered(reply) if reply.status > 0 => Some(reply.status),
             _ => None,
         }
-    }
-}
-
-fn describe_response(exchange: &Exchange) -> String {
-    match exchange {
-        Exchange::Answered(reply) => reply.summary_line(MAX_SHOWN_CHARS),
-        Exchange::NotDone(why) => format!("nothing was sent: {why}"),
-        Exchange::Unknown(why) => format!("no response: {why}"),
     }
 }

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{Function, Outcome, Value};
 use perjury_nemesis::{Node, stream};
-use perjury_workloads::Call;
+use perjury_workloads::{Call, Updates};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -65,6 +65,7 @@ pub(crate) struct Client {
     /// Whether the client stays at its home node, whatever that responds.
     pinned_to_home: bool,
     external: bool,
+    pub(crate) updates: Updates,
     /// Consecutive writes that failed at the presumed leader.
     failures: u8,
     nodes: u16,
@@ -81,6 +82,9 @@ pub(crate) struct OpenOperation {
     /// Its index in the history.
     pub(crate) operation: usize,
     pub(crate) call: Call,
+    /// Whether its function may change the store's state, and whether this call does.
+    pub(crate) changes_state: bool,
+    pub(crate) writes: bool,
     /// Its client id and sequence number; `None` for a read.
     pub(crate) session: Option<(u64, u64)>,
     /// When it was invoked.
@@ -123,11 +127,6 @@ pub(crate) enum NextAction {
     Retry(u64),
 }
 
-/// Whether the function may change the store's state.
-pub(crate) fn changes_state(f: &Function) -> bool {
-    *f != Function::Read
-}
-
 impl Client {
     pub(crate) fn new(number: usize, options: &Options, stays: bool) -> Self {
         let Options {
@@ -148,6 +147,7 @@ impl Client {
             last_write_node: None,
             pinned_to_home: stays,
             external: options.external.is_some(),
+            updates: Updates::default(),
             failures: 0,
             nodes,
             patience_ms: request_timeout_ms.max(1_000),
@@ -164,7 +164,8 @@ impl Client {
         let mut node = self.preferred_node(f);
         // Mostly avoid a node that just timed out; otherwise all clients would soon be blocked on it.
         for _ in 1..self.nodes {
-            if now_ns >= self.avoid_until_ns[usize::from(node.0 - 1)][usize::from(changes_state(f))]
+            if now_ns
+                >= self.avoid_until_ns[usize::from(node.0 - 1)][usize::from(self.updates.may_include(f))]
                 || self.rng.random_range(0..16) == 0
             {
                 break;
@@ -177,7 +178,11 @@ impl Client {
     fn preferred_node(&mut self, f: &Function) -> Node {
         let leads = self.leader.unwrap_or(self.home);
         // Any node may serve reads, so they are spread more widely; writes mostly go to the leader.
-        let (home, anyone) = if changes_state(f) { (3, 4) } else { (6, 10) };
+        let (home, anyone) = if self.updates.may_include(f) {
+            (3, 4)
+        } else {
+            (6, 10)
+        };
         match self.rng.random_range(0..16) {
             draw if draw < home => self.home,
             draw if draw < anyone => Node(self.rng.random_range(1..=self.nodes)),
@@ -199,12 +204,14 @@ impl Client {
         window_ns: Range<u64>,
         purpose: Purpose,
     ) {
-        let session = changes_state(&call.f).then(|| {
+        let session = self.updates.may_include(&call.f).then(|| {
             self.sequence += 1;
             (self.process, self.sequence)
         });
         self.open = Some(OpenOperation {
             operation,
+            changes_state: session.is_some(),
+            writes: self.updates.includes(&call.f, &call.value),
             call,
             session,
             began_ns: window_ns.start,
@@ -240,7 +247,7 @@ impl Client {
                 ..
             } => {
                 // Followers of an external system may serve read-only transactions.
-                if changes_state(&open.call.f) && (!self.external || open.call.writes()) {
+                if open.changes_state && (!self.external || open.writes) {
                     self.failures = 0;
                     self.leader = Some(node);
                     self.last_write_node = Some(node);
@@ -263,8 +270,7 @@ impl Client {
             } => {
                 // A failed precondition is the session's result for the request, whichever attempt delivered it. Other
                 // failures say nothing about earlier attempts.
-                let settled =
-                    !open.may_have_applied || !changes_state(&open.call.f) || &*error == PRECONDITION_FAILED;
+                let settled = !open.may_have_applied || !open.changes_state || &*error == PRECONDITION_FAILED;
                 if self.external && &*error != PRECONDITION_FAILED && node == self.leader.unwrap_or(self.home)
                 {
                     self.failures = (self.failures + 1) % FAILURES_BEFORE_MOVING;
@@ -284,8 +290,8 @@ impl Client {
                 })
             }
             Answer::Unavailable { error, leader } => {
-                let deposed = changes_state(&open.call.f)
-                    && self.last_write_node.take_if(|obeyed| *obeyed == node).is_some();
+                let deposed =
+                    open.changes_state && self.last_write_node.take_if(|obeyed| *obeyed == node).is_some();
                 let hint = leader.filter(|hint| *hint != node && hint.0 >= 1 && hint.0 <= self.nodes);
                 if hint.is_some() || self.leader == Some(node) {
                     self.leader = hint;
@@ -302,7 +308,7 @@ impl Client {
                 }
                 let one_in = match (self.external, deposed) {
                     (true, true) => Some(1),
-                    (true, false) => changes_state(&open.call.f).then_some(GIVE_UP_AT_FOLLOWER_ONE_IN),
+                    (true, false) => open.changes_state.then_some(GIVE_UP_AT_FOLLOWER_ONE_IN),
                     (false, _) => deposed.then_some(GIVE_UP_ONE_IN),
                 };
                 if !open.may_have_applied
@@ -328,8 +334,7 @@ impl Client {
             Answer::Unknown { error } => {
                 open.may_have_applied = true;
                 let until_ns = now_ns.saturating_add(self.patience_ms * 1_000_000);
-                self.avoid_until_ns[usize::from(node.0 - 1)][usize::from(changes_state(&open.call.f))] =
-                    until_ns;
+                self.avoid_until_ns[usize::from(node.0 - 1)][usize::from(open.changes_state)] = until_ns;
                 if self.leader == Some(node) {
                     self.leader = None;
                 }
@@ -374,7 +379,7 @@ impl OpenOperation {
             } else {
                 Outcome::Fail
             },
-            value: if changes_state(&self.call.f) {
+            value: if self.changes_state {
                 self.call.value.clone()
             } else {
                 Value::Nil

@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
 
+use perjury_workloads::Updates;
+
 use super::Client;
 use crate::options::Options;
 
@@ -20,12 +22,15 @@ pub(crate) struct ClientPool {
 }
 
 impl ClientPool {
-    pub(crate) fn new(options: &Options, are_pinned: bool, retries: bool) -> Self {
+    pub(crate) fn new(options: &Options, are_pinned: bool, retries: bool, updates: &Updates) -> Self {
         let numbers = 0..options.concurrency;
         ClientPool {
             idle: numbers.clone().collect(),
             all: numbers
-                .map(|number| Client::new(number, options, are_pinned))
+                .map(|number| Client {
+                    updates: updates.clone(),
+                    ..Client::new(number, options, are_pinned)
+                })
                 .collect(),
             retries,
             attempts: 0,

@@ -95,7 +95,7 @@ impl Runner {
     /// The stage of a request of the main phase. After the first moments, a node may have broken even without a fault.
     fn main_stage(&self) -> Stage {
         let is_early = self.phase == Phase::Main && self.now_ns < self.clock.began_ns + HEALTHY_NS;
-        match is_early && self.faults.records().is_empty() {
+        match (is_early || self.is_opening()) && self.faults.records().is_empty() {
             true => Stage::Healthy,
             false => Stage::Main,
         }

@@ -1,7 +1,7 @@
 //! Turns the runner's state into the result of a test.
 
 use perjury_nemesis::Node;
-use perjury_verdict::{Observations, TestFacts};
+use perjury_verdict::{DoubtKind, Observations, TestFacts};
 use perjury_workloads::{Coverage, Gap, GapKind, MinimumCoverage};
 
 use super::Runner;
@@ -16,7 +16,16 @@ impl Runner {
     pub fn finish(mut self) -> FinishedTest {
         let is_short = self.call_log.is_some();
         let checkpoints = self.take_checkpoint_source();
-        let mut coverage = if is_short {
+        let has_wrong_model = self
+            .seen
+            .doubts
+            .iter()
+            .any(|one| one.kind == DoubtKind::WrongModel);
+        let mut coverage = if has_wrong_model {
+            // The test never began, so other gaps would only distract.
+            self.counter
+                .finish(&[], &[], &MinimumCoverage::default(), self.options.nodes)
+        } else if is_short {
             self.short_coverage()
         } else {
             self.full_coverage()
@@ -37,6 +46,7 @@ impl Runner {
                 recovery_limit_ms: self.options.recovery_limit_ms,
                 reads_may_block: external.probes_with_writes,
                 has_own_operations: external.has_own_operations,
+                has_model: self.workload.rounds().is_some(),
                 is_stateless_service: external.has_stores
                     && !external.reports_leader
                     && external.failover == Failover::Never,
@@ -125,7 +135,15 @@ impl Runner {
                 GapKind::IncompleteRestart,
                 "the run ended before the recovered cluster was written to and restarted",
             )),
-            None if self.recorder.history().operations.iter().any(has_written) => None,
+            None if self
+                .recorder
+                .history()
+                .operations
+                .iter()
+                .any(|one| has_written(one, &self.workload.updates())) =>
+            {
+                None
+            }
             None => Some(Gap::new(GapKind::TooFewOperations, "no write succeeded")),
         });
         coverage

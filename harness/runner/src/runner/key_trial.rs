@@ -186,7 +186,7 @@ impl Runner {
         }
     }
 
-    fn begin_main(&mut self, out: &mut Vec<Action>) {
+    pub(super) fn begin_main(&mut self, out: &mut Vec<Action>) {
         self.enter_phase(Phase::Main, out);
         self.pace.start_at(self.now_ns);
     }

@@ -9,6 +9,7 @@ mod phase;
 mod recovery;
 mod restart;
 mod resume;
+mod rounds;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -124,7 +125,12 @@ impl Runner {
         let has_prefix_durability = external.is_some_and(|one| one.has_prefix_durability);
         let recorder = HistoryRecorder::new(options.nodes, watch, has_prefix_durability);
         Ok(Runner {
-            clients: ClientPool::new(&options, stays, workload.retries_unknown() && !options.once),
+            clients: ClientPool::new(
+                &options,
+                stays,
+                workload.retries_unknown() && !options.once,
+                &workload.updates(),
+            ),
             workload,
             now_ns: 0,
             phase: Phase::Start,
@@ -348,7 +354,7 @@ impl Runner {
     fn on_crash(&mut self, node: Node, reason: String, is_restarted: bool, out: &mut Vec<Action>) {
         if let Some(trial) = &mut self.key_trial {
             trial.on_crash(self.now_ns, node, reason, is_restarted);
-        } else if self.phase == Phase::Start {
+        } else if self.phase == Phase::Start && !self.is_opening() {
             let message = format!("the cluster could not be set up: {node} died: {reason}");
             self.seen
                 .harness_errors
@@ -408,7 +414,7 @@ impl Runner {
             self.seen.responses.record(open.operation, receipt.form);
         }
         if let Answer::Ok { term, .. } = &answer
-            && crate::clients::changes_state(&open.call.f)
+            && open.changes_state
         {
             self.leadership.on_write(open.node, *term, &mut self.faults);
         }
@@ -423,6 +429,9 @@ impl Runner {
     pub(crate) fn start_due_operations(&mut self, out: &mut Vec<Action>) {
         if self.script.is_some() {
             return self.follow_script(out);
+        }
+        if self.workload.rounds().is_some() {
+            return self.start_due_rounds(out);
         }
         if let Some((id, due_ms)) = self.pacing.next_custom_fault(&self.faults) {
             let due_ns = self.clock.began_ns.saturating_add(due_ms.saturating_mul(MS));

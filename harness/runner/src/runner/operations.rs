@@ -235,7 +235,9 @@ impl Runner {
 
     /// Sends a probe to the node with this index.
     pub(crate) fn send_probe(&mut self, place: usize, out: &mut Vec<Action>) {
-        let is_probing = matches!(self.phase, Phase::Start | Phase::Recover) && self.key_trial.is_none();
+        let is_probing = matches!(self.phase, Phase::Start | Phase::Recover)
+            && self.key_trial.is_none()
+            && !self.is_opening();
         if !is_probing || !self.probes.needs_probe(place) {
             return;
         }

@@ -78,8 +78,8 @@ impl Runner {
             return began_ns.saturating_add(options.recovery_limit_ms * MS);
         }
         let lasts_ms = match self.phase {
-            // The trial has limits of its own.
-            Phase::Start if self.key_trial.is_some() => return u64::MAX,
+            // These have limits of their own.
+            Phase::Start if self.key_trial.is_some() || self.is_opening() => return u64::MAX,
             Phase::Start => options.start_limit_ms,
             Phase::Main if self.restart.is_some() => self.step_limit_ms(),
             Phase::Main => options.time_limit_ms.saturating_add(self.pacing.extension_ms()),
@@ -113,6 +113,7 @@ impl Runner {
     /// requests would keep it slow.
     pub(crate) fn extend_timeout(&self, usual_ms: u64) -> u64 {
         let limit_ms = match self.phase {
+            Phase::Start if self.is_opening() => return usual_ms,
             Phase::Start => self.options.start_limit_ms,
             Phase::Recover | Phase::Final => self.options.recovery_limit_ms,
             Phase::Main | Phase::Heal | Phase::Done => return usual_ms,
@@ -177,8 +178,11 @@ impl Runner {
             self.finish_test(out);
         } else if !self.started || self.is_start_held {
             // Wait for the environment.
-        } else if self.script.is_some() || self.is_available(out) {
-            self.try_fresh_keys(out);
+        } else if self.script.is_some() || self.is_opening() || self.is_available(out) {
+            match self.workload.rounds() {
+                Some(_) => self.continue_opening(out),
+                None => self.try_fresh_keys(out),
+            }
         } else if self.is_due() {
             let waiting = self.probes.not_serving(self.faults.dead_nodes());
             let waiting: Vec<_> = waiting

@@ -234,9 +234,17 @@ impl Runner {
         .unwrap_or_default()
     }
 
+    /// A call that may serve as a write outside the history.
+    fn next_candidate(&mut self, client: usize) -> Call {
+        match self.workload.rounds() {
+            Some(rounds) => rounds.fresh_update(&mut self.clients[client].workload_rng),
+            None => self.generate(client),
+        }
+    }
+
     /// The first of the workload's next calls that is the wanted write.
     pub(super) fn find_call(&mut self, client: usize, is_wanted: impl Fn(&Call) -> bool) -> Option<Call> {
-        let mut calls = std::iter::repeat_with(|| self.generate(client)).take(WRITE_CANDIDATES);
+        let mut calls = std::iter::repeat_with(|| self.next_candidate(client)).take(WRITE_CANDIDATES);
         calls.find(is_wanted)
     }
 
@@ -245,11 +253,14 @@ impl Runner {
     pub(crate) fn choose_write(&mut self, client: usize, plain: bool) -> Option<Call> {
         let mut fallback = None;
         for _ in 0..WRITE_CANDIDATES {
-            let call = self.generate(client);
-            if !call.writes() || !self.counter.has_succeeded(&call.f) {
+            let call = self.next_candidate(client);
+            if !self.workload.updates().includes(&call.f, &call.value) || !self.counter.has_succeeded(&call.f)
+            {
                 continue;
             }
-            if plain == (call.f != Function::Cas && call.value != Value::Nil) {
+            if self.workload.rounds().is_some()
+                || plain == (call.f != Function::Cas && call.value != Value::Nil)
+            {
                 return Some(call);
             }
             fallback.get_or_insert(call);
@@ -299,7 +310,7 @@ impl Runner {
 
     /// Gives a write that is not in the history a key that should accept it.
     pub(crate) fn with_writable_key(&self, mut call: Call) -> Call {
-        if call.f.name() == "acquire" {
+        if call.f.name() == "acquire" && matches!(call.value, Value::Int(_)) {
             // An indeterminate acquire may hold one of the workload's locks forever.
             call.key = format!("{PROBE_KEY}{}", self.clients.attempts).into();
         }
@@ -327,6 +338,11 @@ impl Runner {
             self.seen.accepted_write = check.is_over;
             return;
         };
+        if &*error == PRECONDITION_FAILED && self.workload.rounds().is_some_and(|rounds| rounds.can_run_out())
+        {
+            (check.is_over, self.seen.tried_write) = (true, false);
+            return;
+        }
         if ![DRIVER_TIMEOUT, PRECONDITION_FAILED].contains(&&*error)
             && self.seen.requests.successes(Stage::LastWrite).next().is_none()
         {

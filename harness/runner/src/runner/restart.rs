@@ -216,7 +216,7 @@ impl Runner {
             if self.workload.blocks_ms(&call) > 0 {
                 self.clients.idle.push_back(client);
             } else {
-                batch.writes += usize::from(call.writes());
+                batch.writes += usize::from(self.workload.updates().includes(&call.f, &call.value));
                 self.invoke(client, call, out);
             }
         }
@@ -226,7 +226,7 @@ impl Runner {
         if batch.writes == 0
             || self.recorder.history().operations[first..]
                 .iter()
-                .any(has_written)
+                .any(|one| has_written(one, &self.workload.updates()))
         {
             return Progress::Done;
         }

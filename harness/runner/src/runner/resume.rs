@@ -49,6 +49,7 @@ impl Runner {
         external.waits.clear();
         external.keeps_checkpoints = true;
         let reads_once = external.has_own_operations
+            && self.workload.rounds().is_none()
             && match self.workload.is_shared() {
                 true => !checkpoint.calls.finals.is_empty(),
                 false => !self.workload.final_calls().is_empty(),
@@ -148,6 +149,7 @@ impl Runner {
             requests: self.seen.requests.clone(),
             readers: self.baseline.readers.clone(),
             attempts: self.clients.attempts,
+            objects: BTreeMap::new(),
         }
     }
 
@@ -197,7 +199,13 @@ impl Runner {
             return Ok(());
         }
         let call = self.workload.next(earlier.client, &mut client.workload_rng);
-        if call == earlier.call {
+        // A stored checkpoint has `read` for `get`.
+        if call == earlier.call
+            || (Call {
+                f: call.f.name().into(),
+                ..call.clone()
+            }) == earlier.call
+        {
             return Ok(());
         }
         let show = |call: &Call| format!("{} {:?} {}", call.f, call.key, call.value);

@@ -33,6 +33,8 @@ pub(super) enum Schedule {
     LostCommits,
     /// Partitions that last until each failover. Only the opening has it.
     Failovers,
+    /// A few seconds of high contention without faults, which is all that most races in services need. Only the opening has it.
+    Contended,
     /// A recording of a few seconds, with maintenance and restarts.
     CrashStates,
     /// A recording in which a follower falls far behind.

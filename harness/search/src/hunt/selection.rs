@@ -60,6 +60,8 @@ pub(super) struct Selection<'a> {
     choices: &'a Choices,
     /// Those of [`OPENING`] that have not had their run yet.
     opening: Vec<(&'static str, Schedule)>,
+    /// The workloads that have not had their contended run yet.
+    contended: Vec<&'a String>,
     runs: BTreeMap<Schedule, u64>,
     /// The runs of each fault, workload and setting.
     attempts: BTreeMap<String, BTreeMap<Schedule, u64>>,
@@ -72,6 +74,7 @@ impl<'a> Selection<'a> {
         Selection {
             choices,
             opening: Vec::new(),
+            contended: Vec::new(),
             runs: BTreeMap::new(),
             attempts: BTreeMap::new(),
             promising: BTreeMap::new(),
@@ -85,11 +88,26 @@ impl<'a> Selection<'a> {
         let is_due =
             |name| choices.is_free && choices.fault(name).is_some() && covered.faults.get(name) <= Some(&0);
         self.opening = OPENING.into_iter().filter(|(name, _)| is_due(*name)).collect();
-        !self.opening.is_empty()
+        let file = &choices.system_file;
+        let is_service =
+            |name: &&String| choices.is_free && (file.has_stores() || file.model(name).is_some());
+        self.contended = choices.workloads.iter().filter(is_service).collect();
+        self.contended.sort_by_key(|name| file.model(name).is_none());
+        // Every model has its own operations, while the built-in workloads share theirs.
+        self.contended.truncate(file.models.len().max(1));
+        !self.opening.is_empty() || !self.contended.is_empty()
     }
 
     /// The next run of the opening, or else with live faults.
     pub fn select_live(&mut self, seed: u64, coverage: &HuntCoverage) -> Recipe {
+        if let Some(workload) = self.contended.pop()
+            && let Some(recipe) = self.choices.choose(seed, Schedule::Contended, &|_| 1.0)
+        {
+            return Recipe {
+                workload: Some(workload.clone()),
+                ..recipe
+            };
+        }
         if !self.opening.is_empty() {
             let (fault, schedule) = self.opening.remove(0);
             let weights = |part: Part<'_>| match part {
@@ -252,7 +270,8 @@ impl<'a> Selection<'a> {
                 0.5f64.powf(here(name))
             }
             Part::Workload(name) => {
-                let is_cumulative = CUMULATIVE_WORKLOADS.contains(&name);
+                let is_cumulative =
+                    CUMULATIVE_WORKLOADS.contains(&name) || self.choices.system_file.model(name).is_some();
                 let share = if is_cumulative { CUMULATIVE_SHARE } else { 1.0 };
                 let after = |attempts: f64| weight(coverage.workloads.get(name), attempts / share);
                 after(live(name))

@@ -20,8 +20,8 @@ pub struct CheckArgs {
     /// `latest`, or `-` for standard input. The exit code is that of the worst verdict.
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// Model to check against. See `perjury list models`. Default: inferred from a file's operations; a stored run is checked
-    /// against its system's guarantees.
+    /// Model to check against. See `perjury list models`, or pass your own as FILE.toml or FILE.toml:NAME. Default: inferred
+    /// from a file's operations; a stored run is checked against its system's guarantees.
     #[arg(long, short, env = "PERJURY_MODEL")]
     pub model: Option<String>,
     #[command(flatten)]

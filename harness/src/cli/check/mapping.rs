@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use perjury_checker::formats::{FileFormat, FormatError, ReadContext, ReadOptions};
+use perjury_checker::formats::{FileFormat, FormatError, OwnOperation, ReadContext, ReadOptions};
 use perjury_checker::words::abridge;
 use serde::Deserialize;
 
@@ -44,9 +44,14 @@ pub struct Mapping {
 
 impl MappingArgs {
     /// Combines the file and the options.
-    pub fn load(&self, format: Option<&str>) -> Result<(Mapping, ReadOptions), CommandError> {
+    pub fn load(
+        &self,
+        format: Option<&str>,
+        own_operations: Vec<OwnOperation>,
+    ) -> Result<(Mapping, ReadOptions), CommandError> {
         let format = format.map(str::parse::<FileFormat>).transpose();
         let mut options = ReadOptions::new(format.map_err(|error| CommandError::Usage(error.to_string()))?);
+        options.own_operations = own_operations;
         let mut mapping = Mapping::default();
         if let Some(path) = &self.mapping {
             let invalid =

@@ -7,6 +7,7 @@ mod mapping;
 pub mod memory;
 pub mod model;
 mod output;
+mod own_model;
 mod record;
 pub mod source;
 mod stored;
@@ -14,6 +15,7 @@ mod transactions;
 
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use perjury_checker::anomaly::{self, Anomaly, Classified};
@@ -21,7 +23,7 @@ use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, Notes, ReadContext, ReadOptions, Reading};
 use perjury_checker::judging::results::Results;
 use perjury_checker::judging::{self, Question, ReadAs};
-use perjury_checker::recorded::{abridge_finding, finals};
+use perjury_checker::recorded::abridge_finding;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::words::{abridge, sanitize};
 use perjury_checker::{Finding, Options, Value, Verdict};
@@ -96,6 +98,7 @@ struct CheckSettings<'a> {
     args: &'a CheckArgs,
     /// The model that `--model` names.
     model: Option<Model>,
+    own_model: Option<Arc<perjury_model::Model>>,
     question: Question,
     transactions: transactions::TransactionOptions,
     mapping: Mapping,
@@ -111,7 +114,7 @@ struct FileResult {
     /// How a file was read, as far as that was a choice.
     read_as: ReadAs,
     /// The workload whose checks applied, if a header named one.
-    workload: Option<&'static str>,
+    workload: Option<String>,
     /// The parts of a file that were not used.
     notes: Notes,
     reading: Reading,
@@ -130,12 +133,21 @@ struct FileResult {
 
 impl<'a> CheckSettings<'a> {
     fn new(args: &'a CheckArgs) -> Result<Self, CommandError> {
-        let model = args.model.as_deref().map(Model::parse).transpose()?;
+        let own_model = own_model::load(args)?;
+        let model = args
+            .model
+            .as_deref()
+            .filter(|_| own_model.is_none())
+            .map(Model::parse)
+            .transpose()?;
         let initial = args.initial.as_deref().map(parse_value).transpose()?;
-        let (mapping, read_options) = args.mapping.load(args.format.as_deref())?;
+        let operations = own_model.iter().flat_map(|model| model.signatures()).collect();
+        let (mapping, mut read_options) = args.mapping.load(args.format.as_deref(), operations)?;
+        read_options.has_keys_in_values = own_model.is_some() && args.keys == Some(args::KeysArg::Values);
         Ok(CheckSettings {
             args,
             model,
+            own_model,
             transactions: transactions::TransactionOptions::new(args, initial.clone())?,
             question: Question {
                 model: match model {
@@ -255,6 +267,9 @@ impl<'a> CheckSettings<'a> {
     }
 
     fn check_path(&self, file: &Path, context: &mut ReadContext) -> Result<FileResult, CheckError> {
+        if let Some(model) = &self.own_model {
+            return self.check_own(model, file, context);
+        }
         let is_plain = self.read_options == ReadOptions::default() && !self.args.in_order;
         let run = source::messaging_run_of(file).filter(|_| self.model.is_none());
         let source = match run.or_else(|| source::recorded_run_of(file).filter(|_| is_plain)) {
@@ -271,13 +286,9 @@ impl<'a> CheckSettings<'a> {
             return Ok(checked);
         }
         let (mut reading, mut notes) = source::read_files(&files, &self.read_options, context, &self.memory)?;
-        if let (Some(line), Some(FileFormat::Operations)) = (reading.torn, reading.format) {
-            // Unlike an event, a whole operation is written after others may have seen its effect.
-            let why = format!(
-                "the file is truncated at line {line}, so operations are missing; to check the others, remove the partial record and close the list"
-            );
+        if let Some(result) = truncation(&reading) {
             context.draft = None;
-            return Ok(undecided(Reading::default(), &why));
+            return Ok(result);
         }
         if let Some(report) = notes.etcd.take() {
             return self.check_etcd(file, *report, reading, notes);
@@ -309,10 +320,8 @@ impl<'a> CheckSettings<'a> {
             ),
             hint: "if a later version of Perjury wrote it, upgrade; or pass --model".to_owned(),
         })?;
-        let findings = findings
-            .into_iter()
-            .map(|one| finals::require_update(one, &reading.history, 0));
-        let (findings, anomalies) = anomaly::unzip(findings.collect());
+
+        let (findings, anomalies) = anomaly::unzip(findings);
         Ok(FileResult {
             findings,
             anomalies,
@@ -619,6 +628,17 @@ fn undecided(reading: Reading, why: &str) -> FileResult {
         reading,
         ..FileResult::default()
     }
+}
+
+/// The result for a truncated file of whole operations. Unlike an event, each is written after others may have seen its effect.
+fn truncation(reading: &Reading) -> Option<FileResult> {
+    let line = reading
+        .torn
+        .filter(|_| reading.format == Some(FileFormat::Operations))?;
+    let why = format!(
+        "the file is truncated at line {line}, so operations are missing; to check the others, remove the partial record and close the list"
+    );
+    Some(undecided(Reading::default(), &why))
 }
 
 fn too_large(memory: &MemoryMonitor) -> FileResult {

@@ -21,6 +21,7 @@ pub fn print_result(
 ) -> Result<(), CommandError> {
     let workload = checked
         .workload
+        .as_deref()
         .map(|name| format!("workload {name}, from the header"));
     let mut read_as = vec![
         checked.read_as.to_string(),
@@ -117,7 +118,12 @@ fn render_json(
     let mut notes = serde_json::to_value(&checked.notes).map_err(encode)?;
     if let (Some(read_as), Some(notes)) = (read_as.as_object_mut(), notes.as_object_mut()) {
         read_as.append(notes);
-        read_as.extend(checked.workload.map(|name| ("workload".to_owned(), name.into())));
+        read_as.extend(
+            checked
+                .workload
+                .as_deref()
+                .map(|name| ("workload".to_owned(), name.into())),
+        );
     }
     if let Some(fields) = json.as_object_mut() {
         if checked.run.is_none() {

@@ -37,7 +37,13 @@ pub fn settings(args: &CheckArgs, reading: &Reading, is_unknown: bool) -> BTreeM
         ),
         (AMBIGUOUS_ORDER, flag(is_unknown && reading.in_order.is_some())),
         (TABLE, flag(reading.format == Some(FileFormat::Csv))),
-        ("--model", args.model.clone()),
+        // The header of the history has a model from a file.
+        (
+            "--model",
+            args.model
+                .clone()
+                .filter(|name| super::own_model::split(name).is_none()),
+        ),
         ("--initial", args.initial.clone()),
         ("--nil-read", args.nil_read.and_then(name_of)),
         ("--results", args.results.and_then(name_of)),

@@ -11,7 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 use perjury_system_file::syntax::URL_ESCAPES;
-use perjury_system_file::{LocatedTemplate, RequestTemplate, SystemFile, Template};
+use perjury_system_file::{LocatedTemplate, SystemFile, Template};
 
 /// What replaces a credential.
 pub const REDACTED: &str = "REDACTED";
@@ -80,11 +80,7 @@ struct Learned {
 
 /// The headers for all requests, and those of each operation.
 fn headers(system_file: &SystemFile) -> impl Iterator<Item = &(String, LocatedTemplate)> {
-    let requests = system_file
-        .clients
-        .operations
-        .values()
-        .flat_map(RequestTemplate::variants);
+    let requests = system_file.clients.requests();
     system_file
         .clients
         .headers

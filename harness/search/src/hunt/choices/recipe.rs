@@ -20,6 +20,9 @@ const RUN_SECONDS: u64 = 30;
 /// At [`SATURATED_RATE`], it gives about as many operations as other runs have at most.
 const SATURATED_SECONDS: u64 = 12;
 
+const CONTENDED_SECONDS: u64 = 8;
+const CONTENDED_RATE: f64 = 1_000.0;
+
 /// Clients have to outwait a service's own retries to see their result.
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -165,7 +168,8 @@ impl Choices {
     }
 
     fn has(&self, schedule: Schedule) -> bool {
-        schedule == Schedule::CrashStates || !self.first_faults(schedule).is_empty()
+        matches!(schedule, Schedule::CrashStates | Schedule::Contended)
+            || !self.first_faults(schedule).is_empty()
     }
 
     /// Whether it is one of the file's own faults, and leaves the node running.
@@ -189,6 +193,7 @@ impl Choices {
             Schedule::Interruptions => faults
                 .filter(|fault| effect_of(fault).is_some_and(|effect| !effect.is_series()))
                 .collect(),
+            Schedule::Contended => Vec::new(),
             Schedule::Plain | Schedule::Overlap => self.main_faults.clone(),
             // Saturation could look like an outage, and a longer run would have a huge history.
             Schedule::Saturated if self.system_file.max_outage.is_some() || base.time_limit.is_some() => {
@@ -334,6 +339,7 @@ impl Choices {
                 test.interval = Some(Duration::from_secs(1));
                 SATURATED_SECONDS
             }
+            Schedule::Contended => CONTENDED_SECONDS,
             Schedule::LostCommits => {
                 test.failpoints = vec!["^after".to_owned()];
                 RUN_SECONDS
@@ -354,6 +360,9 @@ impl Choices {
         }
         if schedule == Schedule::Saturated {
             (test.rate, test.concurrency) = (SATURATED_RATE, 10.into());
+        }
+        if schedule == Schedule::Contended {
+            (test.rate, test.concurrency) = (CONTENDED_RATE, 10.into());
         }
         if rng.random_bool(0.5) {
             // Most anomalies of transactions involve two keys.

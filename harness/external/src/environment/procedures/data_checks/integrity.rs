@@ -1,4 +1,4 @@
-//! `integrity`: the system's own check of a node's data, after its restarts and at the end.
+//! `integrity`: the system's own check of a node's data, after its restarts, at the end, and optionally under load.
 
 use std::time::{Duration, Instant};
 
@@ -8,6 +8,9 @@ use perjury_verdict::data::{CheckOutput, Integrity, IntegrityCheck, IntegrityRes
 use super::{POLL_INTERVAL, Steps, Subject, meaning};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// Every check under load is stored.
+const MIN_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The error is the reason why the check did not run.
 type Attempt = Result<(IntegrityResult, CheckOutput), String>;
@@ -25,7 +28,9 @@ fn check(steps: &Steps, subject: &Subject, occasion: Occasion, limit: Duration) 
     let mut query = subject.new_query();
     let attempt = match occasion {
         Occasion::BeforeFaults => run(steps, subject, &mut query, limit),
-        Occasion::Restart | Occasion::End => run_if_quiet(steps, subject, &mut query, limit),
+        Occasion::Restart | Occasion::End | Occasion::UnderLoad => {
+            run_if_quiet(steps, subject, &mut query, limit)
+        }
     };
     let (result, mut output) = match attempt {
         Ok((IntegrityResult::Intact, _)) if occasion != Occasion::BeforeFaults => {
@@ -139,6 +144,19 @@ pub(super) fn watch(
     } else {
         POLL_INTERVAL
     };
+    let interval = |subject: &Subject| {
+        steps.system_file.groups[subject.group]
+            .integrity_interval
+            .filter(|_| !is_restart)
+    };
+    let mut polls = Vec::from_iter(
+        subjects
+            .iter()
+            .filter_map(|subject| Some((subject, interval(subject)?, Instant::now()))),
+    );
+    let longest = polls.iter().fold(longest, |longest, (_, interval, _)| {
+        longest.min(*interval).max(MIN_INTERVAL)
+    });
     let mut checked_starts = vec![1; subjects.len()];
     while steps.call(|cluster| cluster.data_checks.phase != Phase::Done) == Ok(true) {
         for (subject, checked) in subjects.iter().zip(&mut checked_starts) {
@@ -149,6 +167,14 @@ pub(super) fn watch(
                     true => *checked = period.start,
                     false => std::thread::sleep(steps.recovery_pause(RETRY_PAUSE)),
                 }
+            }
+        }
+        for (subject, interval, due) in polls.iter_mut().filter(|(.., due)| *due <= Instant::now()) {
+            if steps.call(|cluster| cluster.data_checks.phase == Phase::Main) == Ok(true)
+                && matches!(quiet_period(steps, subject.index), Ok(Some(_)))
+            {
+                let has_run = concludes(subject, Occasion::UnderLoad);
+                *due = Instant::now() + if has_run { *interval } else { RETRY_PAUSE };
             }
         }
         if checked_starts.iter().all(|start| *start > 1) {
@@ -177,6 +203,12 @@ pub(super) fn watch(
     Integrity {
         nodes: subjects
             .iter()
+            .filter(is_undamaged)
+            .map(|subject| subject.name.clone())
+            .collect(),
+        polled: polls
+            .iter()
+            .map(|(subject, ..)| *subject)
             .filter(is_undamaged)
             .map(|subject| subject.name.clone())
             .collect(),

@@ -1,0 +1,105 @@
+//! Finds the unused fields of successful operations that may hold a refusal, a key or an argument: those whose value varies.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::super::doubt::Doubt;
+use super::super::names;
+use super::super::paths::{Paths, Side};
+use super::record::{OwnRecord, or_outcomes};
+use crate::formats::fields::{Hint, Role};
+use crate::formats::marks::{Signal, is_zero};
+use crate::formats::scan::Datum;
+use crate::formats::values::{quote, spelling};
+use crate::history::Function;
+
+/// The first values of a field, each with its count and its first line.
+type Samples = BTreeMap<String, (u64, u64)>;
+const MAX_SAMPLES: usize = 8;
+
+#[derive(Default)]
+pub(super) struct Audit {
+    /// By function and kind of event: the number of records, and their unused fields.
+    classes: BTreeMap<(Function, bool), (u64, BTreeMap<usize, Samples>)>,
+    unused: BTreeSet<usize>,
+    doubt: Option<Doubt>,
+}
+
+impl Audit {
+    /// Keeps the first question about an outcome, which is unknown until it is settled.
+    pub fn ask(&mut self, doubt: Doubt) -> Signal {
+        self.doubt.get_or_insert(doubt);
+        Signal::Info
+    }
+
+    pub fn add(&mut self, record: &OwnRecord, f: &Function, is_invocation: bool) {
+        let (records, fields) = self.classes.entry((f.clone(), is_invocation)).or_default();
+        *records += 1;
+        for ((number, datum), path) in record.rest() {
+            let is_map = matches!(datum, Datum::Nested([b'{', ..], _)) && !path.overflows;
+            if is_map
+                || datum.is_nil()
+                || record.is_marked_ok(path, datum)
+                || is_invocation && path.text == "value"
+            {
+                continue;
+            }
+            self.unused.extend((!is_zero(datum)).then_some(number));
+            let may_be_key = matches!(Hint::of(&path.name), Hint::Key | Hint::Namespace)
+                || !record.has_key() && path.word.ends_with("id") && Hint::of(&path.name) == Hint::None;
+            if may_be_key || !names::is_harmless(&path.name, matches!(datum, Datum::Bool(_))) {
+                let (samples, value) = (fields.entry(number).or_default(), spelling(datum));
+                if samples.len() < MAX_SAMPLES || samples.contains_key(&*value) {
+                    samples.entry(value.into_owned()).or_insert((0, record.line)).0 += 1;
+                }
+            }
+        }
+    }
+
+    pub fn unused(&self, paths: &Paths) -> impl Iterator<Item = String> {
+        self.unused.iter().map(|path| paths.all[*path].text.clone())
+    }
+
+    pub fn into_doubt(self, paths: &Paths) -> Option<Doubt> {
+        let all = self
+            .classes
+            .iter()
+            .flat_map(|((f, _), (records, fields))| fields.iter().map(move |field| (f, *records, field)));
+        let found = all.clone().find_map(|(f, records, (number, samples))| {
+            let is_success = |value: &str| {
+                value == "true" || names::signal(Datum::Text(value.as_bytes())) == Some(Signal::Ok)
+            };
+            let (value, (count, line)) = samples
+                .iter()
+                .min_by_key(|(value, sample)| (is_success(value), **sample))?;
+            let path = &paths.all[*number];
+            let is_result =
+                path.side == Side::Response || path.has_role(Role::Output) || path.has_role(Role::Value);
+            let is_filler = |value: &str| ["0", ""].contains(&value);
+            let mut others = all
+                .clone()
+                .filter(|(.., (other, _))| *other == number)
+                .flat_map(|(.., (_, samples))| samples.keys());
+            let is_odd = is_result && path.side != Side::Request && value.parse::<f64>().is_err()
+                || others.any(|other| other != value && !is_filler(other) && !is_result);
+            if *count == records && (is_success(value) || is_filler(value) || !is_odd) {
+                return None;
+            }
+            let problem = format!(
+                "the model does not use the field {} of {f}, which is {} here",
+                quote(&path.text),
+                quote(value)
+            );
+            let mut doubt = Doubt::new(*line, problem);
+            if !is_result {
+                doubt = doubt.or_field("it names the object", "key", &path.text);
+            }
+            Some(or_outcomes(doubt, f, &path.text, value).or_mark(
+                "none of its values matters",
+                &format!("{f}.ok"),
+                &path.text,
+                "*",
+            ))
+        });
+        self.doubt.or(found)
+    }
+}

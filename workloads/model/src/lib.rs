@@ -1,0 +1,30 @@
+//! Models that users write as data, with their workload and their check.
+//!
+//! ```toml
+//! [model.wallet]
+//! state    = { balance = 0 }
+//! deposit  = { args.n = [1, 2, 3], then.balance = "balance + n" }
+//! withdraw = { args.n = [1, 2, 3], when = "balance >= n", then.balance = "balance - n" }
+//! balance  = { returns = "balance" }
+//! ```
+//!
+//! In a history, an operation's value is the list of its arguments, and a refusal is a failed precondition. The next state never
+//! depends on a result, so an indeterminate operation has only one possible effect.
+//!
+//! This crate is internal to Perjury: its Rust interface may change with any release.
+
+mod check;
+mod explain;
+mod expression;
+mod model;
+mod objects;
+mod opening;
+mod parse;
+mod specification;
+mod values;
+mod workload;
+
+pub use model::{CREATE, Definition, Model};
+pub use objects::Supply;
+pub use parse::{Mistake, parse};
+pub use workload::ModelWorkload;

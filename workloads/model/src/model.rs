@@ -1,0 +1,425 @@
+//! A parsed model, and what it says about one call in one state.
+
+use minijinja::Value as Data;
+use perjury_checker::formats::{OwnOperation, parse_function};
+use perjury_checker::history::ACKNOWLEDGED;
+use perjury_checker::words::{join_with_and, sanitize};
+use perjury_checker::{Function, Operation, Outcome, Value};
+use serde_json::Value as Json;
+
+use crate::expression::{Expression, describe_error};
+use crate::values::{self, show};
+
+/// The operation that creates an object, unless the model has one of this name.
+pub const CREATE: &str = "create";
+
+/// The variable for an integer that no other call has.
+pub(crate) const UNIQUE: &str = "unique";
+
+/// The attribute for the result of an earlier call.
+pub(crate) const RESULT: &str = "result";
+
+/// The values of a model's variables.
+pub(crate) type State = Vec<Data>;
+
+/// A `[model.NAME]` table.
+#[derive(Clone, Debug)]
+pub struct Model {
+    /// Its name, which is also that of its workload.
+    pub name: String,
+    /// The file, for messages.
+    pub file: String,
+    /// The line on which it begins.
+    pub line: usize,
+    /// The file's text, with all lines blank that belong to no model.
+    pub text: String,
+    /// The operations, in the order of the file.
+    pub operations: Vec<Definition>,
+    pub(crate) variables: Vec<String>,
+    pub(crate) initial: State,
+    /// How many contending calls an object gets.
+    pub(crate) lifetime: usize,
+}
+
+/// One of a model's operations.
+#[derive(Clone, Debug, Default)]
+pub struct Definition {
+    /// Its name.
+    pub name: String,
+    /// The line on which it begins.
+    pub line: usize,
+    pub(crate) arguments: Vec<(String, Argument)>,
+    pub(crate) when: Option<Expression>,
+    /// The indexes of the variables that it changes, with their new values.
+    pub(crate) then: Vec<(usize, Expression)>,
+    /// The whole result, or some of its fields.
+    pub(crate) returns: Vec<(Option<String>, Expression)>,
+    pub(crate) weight: usize,
+    /// The index of the operation from whose earlier call it takes arguments.
+    pub(crate) source: Option<usize>,
+    /// Whether an argument of some operation needs its result.
+    pub(crate) has_used_result: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Argument {
+    /// Empty in a model that is only for recorded histories.
+    Choices(Vec<Data>),
+    Computed(Expression),
+}
+
+/// An operation with its arguments.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Invocation {
+    pub operation: usize,
+    pub arguments: Vec<Data>,
+}
+
+/// An expression that could not be evaluated.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Failure {
+    pub line: usize,
+    pub message: String,
+}
+
+impl Failure {
+    pub fn new(expression: &Expression, error: &minijinja::Error, circumstances: &str) -> Self {
+        let (source, error) = (
+            sanitize(&expression.source, 120),
+            sanitize(&describe_error(error), 200),
+        );
+        Failure {
+            line: expression.line,
+            message: format!("cannot evaluate `{source}` {circumstances}: {error}"),
+        }
+    }
+}
+
+impl Definition {
+    /// The names of its arguments.
+    pub fn argument_names(&self) -> impl Iterator<Item = &str> {
+        self.arguments.iter().map(|(name, _)| name.as_str())
+    }
+
+    /// The names of the arguments that an expression gives.
+    pub fn computed_arguments(&self) -> impl Iterator<Item = &str> {
+        let computed = self
+            .arguments
+            .iter()
+            .filter(|(_, one)| matches!(one, Argument::Computed(_)));
+        computed.map(|(name, _)| name.as_str())
+    }
+
+    /// Whether a test can choose its arguments.
+    pub fn has_values(&self) -> bool {
+        !self
+            .arguments
+            .iter()
+            .any(|(_, one)| matches!(one, Argument::Choices(all) if all.is_empty()))
+    }
+
+    /// Whether it takes arguments from an earlier call, which may identify its object.
+    pub fn has_source(&self) -> bool {
+        self.source.is_some()
+    }
+
+    /// Whether it can be refused.
+    pub fn has_condition(&self) -> bool {
+        self.when.is_some()
+    }
+
+    /// Whether it only reports on the state.
+    pub fn is_read(&self) -> bool {
+        self.then.is_empty() && !self.returns.is_empty()
+    }
+
+    /// Whether the model needs its result.
+    pub fn has_result(&self) -> bool {
+        !self.returns.is_empty() || self.has_used_result
+    }
+
+    /// A client's result, as the history has it.
+    pub fn history_result(&self, result: &Json) -> Value {
+        match self.has_result() {
+            true => values::from_json(result),
+            false => ACKNOWLEDGED.into(),
+        }
+    }
+
+    /// The arguments of a call by their names, for a client.
+    pub fn named_arguments(&self, value: &Json) -> serde_json::Map<String, Json> {
+        let arguments = self.bind(&values::from_json(value));
+        let values = arguments
+            .iter()
+            .map(|one| serde_json::to_value(one).unwrap_or_default());
+        self.argument_names().map(str::to_owned).zip(values).collect()
+    }
+
+    /// The arguments in a history's value. The choices say what the history cannot, such as whether `"1"` is a number.
+    pub(crate) fn bind(&self, value: &Value) -> Vec<Data> {
+        let bind = |((_, argument), value): (&(String, Argument), &Value)| {
+            let choices = match argument {
+                Argument::Choices(choices) => &choices[..],
+                Argument::Computed(_) => &[],
+            };
+            match value {
+                Value::Text(text)
+                    if !choices.is_empty() && choices.iter().all(|one| one.as_str().is_some()) =>
+                {
+                    Data::from(&**text)
+                }
+                _ => {
+                    let choice = choices.iter().find(|one| values::to_history(one) == *value);
+                    choice.cloned().unwrap_or_else(|| values::from_history(value))
+                }
+            }
+        };
+        self.arguments
+            .iter()
+            .zip(values::elements(value))
+            .map(bind)
+            .collect()
+    }
+
+    /// What later calls can use of a successful one.
+    pub(crate) fn as_source(&self, operation: &Operation) -> Data {
+        let result = (RESULT, values::from_history(&operation.completion.value));
+        Data::from_pairs(
+            self.argument_names()
+                .zip(self.bind(&operation.argument))
+                .chain([result]),
+        )
+    }
+
+    /// The checked parts of a result, in the order of `returns`.
+    pub(crate) fn checked_parts(&self, result: &Value) -> Vec<Value> {
+        let part = |(field, _): &(Option<String>, _)| {
+            let Some((field, fields)) = field.as_ref().zip(values::fields(result)) else {
+                return result.clone();
+            };
+            let similar = fields
+                .into_iter()
+                .filter(|(name, _)| name.eq_ignore_ascii_case(field));
+            similar
+                .min_by_key(|(name, _)| name != field)
+                .map_or("".into(), |(_, value)| value.clone())
+        };
+        self.returns.iter().map(part).collect()
+    }
+
+    /// Such parts for a message.
+    pub(crate) fn show_result(&self, parts: &[Data]) -> String {
+        let shown = self
+            .returns
+            .iter()
+            .zip(parts)
+            .map(|((field, _), part)| match field {
+                Some(field) => format!("{} {}", sanitize(field, 40), show(part)),
+                None => show(part),
+            });
+        join_with_and(&Vec::from_iter(shown))
+    }
+
+    /// `succeeded`, `returned 3` or `was refused`.
+    pub(crate) fn describe_outcome(&self, operation: &Operation) -> String {
+        match operation.completion.outcome {
+            Outcome::Ok if self.returns.is_empty() => "succeeded".to_owned(),
+            Outcome::Ok => {
+                let parts = self.checked_parts(&operation.completion.value);
+                format!(
+                    "returned {}",
+                    self.show_result(&Vec::from_iter(parts.iter().map(values::from_history)))
+                )
+            }
+            Outcome::Fail if operation.precondition_failed() => "was refused".to_owned(),
+            Outcome::Fail => "failed".to_owned(),
+            Outcome::Info => "was indeterminate".to_owned(),
+        }
+    }
+}
+
+impl Model {
+    /// The operation with this name.
+    pub fn operation(&self, name: &str) -> Option<&Definition> {
+        self.operations.iter().find(|one| one.name == name)
+    }
+
+    /// What the reader of a recorded history has to know.
+    pub fn signatures(&self) -> Vec<OwnOperation> {
+        let signature = |one: &Definition| OwnOperation {
+            name: one.name.clone(),
+            arguments: one.argument_names().map(str::to_owned).collect(),
+            optional: one
+                .computed_arguments()
+                .filter(|_| one.has_source())
+                .map(str::to_owned)
+                .collect(),
+            has_result: one.has_result(),
+            result_fields: one
+                .returns
+                .iter()
+                .filter_map(|(field, _)| field.clone())
+                .collect(),
+        };
+        self.operations.iter().map(signature).collect()
+    }
+
+    /// The readers of files replace some names, such as `get` with `read`.
+    pub(crate) fn index_of(&self, f: &Function) -> Option<usize> {
+        let mut all = self.operations.iter();
+        let exact = all.clone().position(|one| one.name == f.name());
+        exact.or_else(|| all.position(|one| parse_function(&one.name.as_str().into()) == *f))
+    }
+
+    /// `None` if the model has no such operation, or not with that many arguments.
+    pub(crate) fn invocation_of(&self, recorded: &Operation) -> Option<Invocation> {
+        let operation = self.index_of(&recorded.f)?;
+        let definition = &self.operations[operation];
+        (definition.arguments.len() == values::elements(&recorded.argument).len()).then(|| Invocation {
+            operation,
+            arguments: definition.bind(&recorded.argument),
+        })
+    }
+
+    /// Builds a call. `choose` gets the position of an argument and its choices, and `source` is the earlier call.
+    pub(crate) fn invoke(
+        &self,
+        operation: usize,
+        source: Option<&Data>,
+        unique: usize,
+        mut choose: impl FnMut(usize, &[Data]) -> Data,
+    ) -> Result<Invocation, Failure> {
+        let (definition, mut arguments) = (&self.operations[operation], Vec::<Data>::new());
+        let earlier = definition
+            .source
+            .map(|index| self.operations[index].name.as_str())
+            .zip(source.cloned());
+        for (position, (_, argument)) in definition.arguments.iter().enumerate() {
+            arguments.push(match argument {
+                Argument::Choices(choices) => choose(position, choices),
+                Argument::Computed(expression) => {
+                    let known = definition.argument_names().zip(arguments.iter().cloned());
+                    let context =
+                        Data::from_pairs(known.chain(earlier.clone()).chain([(UNIQUE, unique.into())]));
+                    expression.evaluate(&context).map_err(|error| {
+                        Failure::new(expression, &error, &format!("for {}", show(&context)))
+                    })?
+                }
+            });
+        }
+        Ok(Invocation { operation, arguments })
+    }
+
+    pub(crate) fn step<'a>(&'a self, state: &'a State, call: &'a Invocation) -> Step<'a> {
+        let definition = &self.operations[call.operation];
+        let names = self
+            .variables
+            .iter()
+            .map(String::as_str)
+            .chain(definition.argument_names());
+        Step {
+            context: Data::from_pairs(names.zip(state.iter().chain(&call.arguments).cloned())),
+            model: self,
+            definition,
+            state,
+            call,
+        }
+    }
+
+    /// `withdraw(2)`.
+    pub(crate) fn show_call(&self, call: &Invocation) -> String {
+        let arguments = Vec::from_iter(call.arguments.iter().map(show));
+        format!(
+            "{}({})",
+            self.operations[call.operation].name,
+            arguments.join(", ")
+        )
+    }
+
+    /// `the balance was 3`, or `the state was left = 2, sold = 3`.
+    pub(crate) fn show_state(&self, state: &State) -> String {
+        if let ([name], [value]) = (&self.variables[..], &state[..])
+            && !name.ends_with('s')
+            && value.is_number()
+        {
+            return format!("the {name} was {}", show(value));
+        }
+        let parts = self
+            .variables
+            .iter()
+            .zip(state)
+            .map(|(name, value)| format!("{name} = {}", show(value)));
+        format!("the state was {}", Vec::from_iter(parts).join(", "))
+    }
+
+    /// An expression with its location.
+    pub(crate) fn cite(&self, expression: &Expression) -> String {
+        format!(
+            "`{}` ({}:{})",
+            sanitize(&expression.source, 120),
+            self.file,
+            expression.line
+        )
+    }
+
+    pub(crate) fn describe_failure(&self, failure: &Failure) -> String {
+        format!(
+            "the model has an error at {}:{}: {}",
+            self.file, failure.line, failure.message
+        )
+    }
+}
+
+/// One call in one state. Every expression sees the state before the call.
+pub(crate) struct Step<'a> {
+    model: &'a Model,
+    definition: &'a Definition,
+    state: &'a State,
+    call: &'a Invocation,
+    context: Data,
+}
+
+impl Step<'_> {
+    fn locate(
+        &self,
+        expression: &Expression,
+        value: Result<Data, minijinja::Error>,
+    ) -> Result<Data, Failure> {
+        value.map_err(|error| {
+            let (call, state) = (self.model.show_call(self.call), self.model.show_state(self.state));
+            Failure::new(expression, &error, &format!("for {call} when {state}"))
+        })
+    }
+
+    pub fn is_accepted(&self) -> Result<bool, Failure> {
+        let Some(when) = &self.definition.when else {
+            return Ok(true);
+        };
+        Ok(self.locate(when, when.evaluate_or_none(&self.context))?.is_true())
+    }
+
+    /// The value of each part of `returns`.
+    pub fn result(&self) -> Result<Vec<Data>, Failure> {
+        let parts = self.definition.returns.iter();
+        parts
+            .map(|(_, part)| self.locate(part, part.evaluate_or_none(&self.context)))
+            .collect()
+    }
+
+    /// Whether these are the checked parts of its result.
+    pub fn returns(&self, parts: &[Value]) -> Result<bool, Failure> {
+        Ok(self
+            .result()?
+            .iter()
+            .zip(parts)
+            .all(|(expected, part)| values::matches(expected, part)))
+    }
+
+    pub fn next_state(&self) -> Result<State, Failure> {
+        let mut next = self.state.clone();
+        for (variable, expression) in &self.definition.then {
+            next[*variable] = self.locate(expression, expression.evaluate(&self.context))?;
+        }
+        Ok(next)
+    }
+}

@@ -1,0 +1,164 @@
+//! Converts and compares the values of expressions and of histories. A history has a table as sorted pairs, and a fraction as a string.
+
+use minijinja::Value as Data;
+use minijinja::value::ValueKind;
+use perjury_checker::Value;
+use perjury_checker::words::sanitize;
+use serde_json::Value as Json;
+
+use crate::expression::number;
+
+const MAX_SHOWN_CHARS: usize = 80;
+/// A float holds every decimal number with this many digits.
+const EXACT_DIGITS: usize = 15;
+
+pub(crate) fn elements(value: &Value) -> &[Value] {
+    match value {
+        Value::List(elements) => elements,
+        _ => &[],
+    }
+}
+
+fn items(data: &Data) -> impl Iterator<Item = Data> {
+    data.try_iter().into_iter().flatten()
+}
+
+fn entries(table: &Data) -> impl Iterator<Item = (Data, Data)> {
+    items(table).map(|key| (key.clone(), table.get_item(&key).unwrap_or_default()))
+}
+
+fn sorted_pairs(pairs: impl Iterator<Item = [Value; 2]>) -> Value {
+    let mut pairs = Vec::from_iter(pairs.map(|pair| Value::List(pair.into())));
+    pairs.sort();
+    pairs.into()
+}
+
+pub(crate) fn from_json(json: &Json) -> Value {
+    match json {
+        Json::Null => Value::Nil,
+        Json::Bool(flag) => Value::Bool(*flag),
+        Json::Number(number) => number
+            .as_i64()
+            .map_or_else(|| number.to_string().as_str().into(), Value::Int),
+        Json::String(text) => text.as_str().into(),
+        Json::Array(all) => Value::List(all.iter().map(from_json).collect()),
+        Json::Object(fields) => sorted_pairs(
+            fields
+                .iter()
+                .map(|(name, value)| [name.as_str().into(), from_json(value)]),
+        ),
+    }
+}
+
+pub(crate) fn to_history(data: &Data) -> Value {
+    match (data.kind(), data.as_i64()) {
+        (ValueKind::None, _) => Value::Nil,
+        (ValueKind::Bool, _) => Value::Bool(data.is_true()),
+        (ValueKind::Number, Some(integer)) => Value::Int(integer),
+        (ValueKind::Seq, _) => Value::List(items(data).map(|item| to_history(&item)).collect()),
+        (ValueKind::Map, _) => {
+            sorted_pairs(entries(data).map(|(key, value)| [to_history(&key), to_history(&value)]))
+        }
+        _ => data.to_string().as_str().into(),
+    }
+}
+
+/// The number in a string such as `3` or `10.50`, which is how Redis and SQL return one. `007` is an ID.
+fn parse_number(text: &str) -> Option<Data> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
+    let integer = whole
+        .parse::<i64>()
+        .ok()
+        .filter(|integer| integer.to_string() == whole || whole == "-0")?;
+    match fraction.trim_end_matches('0') {
+        _ if fraction.is_empty() || !fraction.bytes().all(|digit| digit.is_ascii_digit()) => None,
+        "" => Some(integer.into()),
+        digits => text
+            .parse::<f64>()
+            .ok()
+            .filter(|_| whole.len() + digits.len() <= EXACT_DIGITS)
+            .map(Data::from),
+    }
+}
+
+/// The entries of a value that was a table.
+pub(crate) fn fields(value: &Value) -> Option<Vec<(&str, &Value)>> {
+    let pairs = elements(value).iter().map(|pair| match elements(pair) {
+        [Value::Text(name), value] => Some((&**name, value)),
+        _ => None,
+    });
+    pairs
+        .collect::<Option<Vec<_>>>()
+        .filter(|pairs| !pairs.is_empty() && pairs.is_sorted_by(|a, b| a.0 < b.0))
+}
+
+pub(crate) fn from_history(value: &Value) -> Data {
+    match value {
+        Value::Nil => Data::from(()),
+        Value::Bool(flag) => Data::from(*flag),
+        Value::Int(integer) => Data::from(*integer),
+        Value::Text(text) => parse_number(text).unwrap_or_else(|| Data::from(&**text)),
+        Value::List(all) => match fields(value) {
+            Some(fields) => Data::from_pairs(
+                fields
+                    .into_iter()
+                    .map(|(name, value)| (name, from_history(value))),
+            ),
+            None => Vec::from_iter(all.iter().map(from_history)).into(),
+        },
+    }
+}
+
+/// Whether a result is the expected one, in any spelling that a protocol may give it.
+pub(crate) fn matches(expected: &Data, result: &Value) -> bool {
+    match (expected.kind(), result) {
+        // An empty body, or a field that was omitted.
+        (_, Value::Text(text)) if text.is_empty() => !expected.is_true(),
+        (ValueKind::None | ValueKind::Seq | ValueKind::Map, Value::Nil) => !expected.is_true(),
+        (ValueKind::Bool, Value::Bool(flag)) => expected.is_true() == *flag,
+        (ValueKind::Bool | ValueKind::Number, Value::Int(integer)) => *expected == Data::from(*integer),
+        (ValueKind::Number, Value::Text(text)) => match text.trim().parse::<i128>() {
+            Ok(integer) => *expected == Data::from(integer),
+            Err(_) => text
+                .trim()
+                .parse()
+                .is_ok_and(|fraction| *expected == number(fraction)),
+        },
+        (ValueKind::String, Value::Text(text)) => expected.as_str() == Some(text),
+        (ValueKind::String, Value::Int(integer)) => expected.as_str() == Some(&integer.to_string()),
+        (ValueKind::Seq, Value::List(all)) => {
+            expected.len() == Some(all.len())
+                && items(expected)
+                    .zip(all.iter())
+                    .all(|(item, result)| matches(&item, result))
+        }
+        (ValueKind::Map, Value::List(pairs)) => {
+            let is_entry = |(key, value): &(Data, Data), pair| matches!(elements(pair), [a, b] if matches(key, a) && matches(value, b));
+            expected.len() == Some(pairs.len())
+                && entries(expected).zip(pairs.iter()).all(|(entry, likely)| {
+                    is_entry(&entry, likely) || pairs.iter().any(|pair| is_entry(&entry, pair))
+                })
+        }
+        _ => false,
+    }
+}
+
+/// An estimate for the checker's budget.
+pub(crate) fn bytes(data: &Data) -> usize {
+    size_of::<Data>()
+        + match data.kind() {
+            ValueKind::Seq => items(data).map(|item| bytes(&item)).sum(),
+            ValueKind::Map => entries(data)
+                .map(|(key, value)| bytes(&key) + bytes(&value))
+                .sum(),
+            _ => data.as_str().map_or(0, str::len),
+        }
+}
+
+/// A value for a message, as JSON.
+pub(crate) fn show(data: &Data) -> String {
+    sanitize(
+        &serde_json::to_string(data).unwrap_or_else(|_| data.to_string()),
+        MAX_SHOWN_CHARS,
+    )
+}

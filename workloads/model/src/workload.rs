@@ -1,0 +1,298 @@
+//! The workload of a model: short-lived objects, each of which gets rounds of simultaneous calls. Reads follow each round, so that
+//! a counterexample seldom needs more than one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use perjury_checker::anomaly::Classified;
+use perjury_checker::history::access::is_ok;
+use perjury_checker::linearizability::{Online, Watch};
+use perjury_checker::words::error_suffix;
+use perjury_checker::{History, Operation, Options};
+use perjury_workloads::{Call, Gap, GapKind, MAX_ROUND, MinimumCoverage, Rounds, Updates, Workload};
+use rand::RngExt;
+use rand::seq::SliceRandom;
+use rand_chacha::ChaCha8Rng;
+
+use crate::model::{Definition, Model};
+use crate::objects::{Objects, Supply};
+use crate::opening::Opening;
+use crate::specification::Specification;
+
+/// The number of objects in use at a time.
+const KEYS: usize = 3;
+
+/// During a fault, an object gets its next round after this time even if a call hangs: that call may hold a lock that expires.
+const STALL_NS: u64 = 250_000_000;
+
+/// The workload of a model.
+pub struct ModelWorkload {
+    objects: Objects,
+    opening: Option<Opening>,
+    keys: usize,
+    active: Vec<Active>,
+    /// Since the opening, by operation: why none has succeeded, or `None` once one has.
+    obstacles: BTreeMap<usize, Option<String>>,
+}
+
+/// An object in use.
+struct Active {
+    object: usize,
+    calls_left: usize,
+    is_read_due: bool,
+    last_round_ns: u64,
+}
+
+impl ModelWorkload {
+    /// `keys` is the number of objects in use at a time. Every argument of the model needs values.
+    pub fn new(model: Arc<Model>, supply: Supply, keys: Option<usize>) -> Self {
+        ModelWorkload {
+            objects: Objects::new(model, supply),
+            opening: Some(Opening::default()),
+            keys: keys.unwrap_or(KEYS).max(1),
+            active: Vec::new(),
+            obstacles: BTreeMap::new(),
+        }
+    }
+
+    /// A read of the first object, which shows whether a node is up.
+    pub fn probe(model: &Arc<Model>) -> Option<Call> {
+        let mut objects = Objects::new(Arc::clone(model), Supply::Keys);
+        let object = objects.add()?;
+        let reads = objects.reads(object);
+        Some(objects.to_call(object, Some(reads.first()?)))
+    }
+
+    /// Puts another object to use, if there is room. Returns the call that creates it.
+    fn activate(&mut self, now_ns: u64) -> Option<Call> {
+        let objects = &mut self.objects;
+        self.active.retain(|one| {
+            let object = &objects.all[one.object];
+            object.in_flight > 0 && !object.exists || object.exists && (one.calls_left > 0 || one.is_read_due)
+        });
+        let object = match self.active.len() {
+            count if count >= self.keys => return None,
+            count if objects.are_fixed() && count < objects.all.len() => count,
+            _ => objects.add()?,
+        };
+        self.active.push(Active {
+            object,
+            calls_left: if objects.are_fixed() {
+                usize::MAX
+            } else {
+                objects.model.lifetime
+            },
+            // An update may need the version that a read returns.
+            is_read_due: objects
+                .model
+                .operations
+                .iter()
+                .any(|one| one.is_read() && one.has_used_result),
+            last_round_ns: now_ns,
+        });
+        (!objects.all[object].exists).then(|| objects.issue(object, None))
+    }
+
+    /// Calls that contend. Many races need two calls of one operation, or even the same call twice.
+    fn contend(&mut self, position: usize, size: usize, rng: &mut ChaCha8Rng) -> Vec<Call> {
+        let (active, objects) = (&mut self.active[position], &mut self.objects);
+        let (object, mut calls) = (active.object, Vec::new());
+        let accepted = objects.choose_accepted(object, rng);
+        let first = accepted.or_else(|| objects.choose(object, |_| true, rng));
+        for index in 0..size {
+            let choice = match rng.random_range(0..8) {
+                draw if index == 0 || draw < 2 => first,
+                2..4 => objects.choose(
+                    object,
+                    |other| first.is_some_and(|(operation, _)| operation == other),
+                    rng,
+                ),
+                4 => objects.choose_accepted(object, rng).or(first),
+                _ => objects.choose(object, |_| true, rng),
+            };
+            let call = choice.and_then(|choice| objects.nth(object, choice));
+            calls.extend(call.map(|call| objects.issue(object, Some(&call))));
+        }
+        // A sold-out object gets one last round.
+        let is_spent = accepted.is_none() && !objects.are_fixed();
+        active.calls_left = if is_spent {
+            0
+        } else {
+            active.calls_left.saturating_sub(size)
+        };
+        active.is_read_due = objects.model.operations.iter().any(Definition::is_read);
+        calls.shuffle(rng);
+        calls
+    }
+
+    /// An update that the object is likely to accept, or else any call.
+    fn single_call(&mut self, object: usize, rng: &mut ChaCha8Rng) -> Call {
+        let objects = &mut self.objects;
+        let choice = objects
+            .choose_accepted(object, rng)
+            .or_else(|| objects.choose(object, |_| true, rng));
+        let call = choice.and_then(|choice| objects.nth(object, choice));
+        objects.issue(object, call.as_ref())
+    }
+}
+
+impl Rounds for ModelWorkload {
+    fn opening_call(&mut self, is_late: bool, rng: &mut ChaCha8Rng) -> Result<Option<Call>, String> {
+        let Some(opening) = &mut self.opening else {
+            return Ok(None);
+        };
+        let call = opening.next(&mut self.objects, is_late, rng)?;
+        self.opening.take_if(|_| call.is_none());
+        Ok(call)
+    }
+
+    fn round(&mut self, clients: usize, now_ns: u64, has_fault: bool, rng: &mut ChaCha8Rng) -> Vec<Call> {
+        if let Some(create) = self.activate(now_ns) {
+            return vec![create];
+        }
+        let ready = self.active.iter_mut().enumerate().filter(|(_, one)| {
+            let object = &self.objects.all[one.object];
+            object.exists && (object.in_flight == 0 || has_fault && now_ns >= one.last_round_ns + STALL_NS)
+        });
+        let Some((position, active)) = ready.min_by_key(|(_, one)| one.last_round_ns) else {
+            return Vec::new();
+        };
+        active.last_round_ns = now_ns;
+        if !std::mem::take(&mut active.is_read_due) {
+            return self.contend(position, rng.random_range(2..=MAX_ROUND).min(clients), rng);
+        }
+        let mut reads = self.objects.reads(active.object);
+        reads.shuffle(rng);
+        reads
+            .iter()
+            .take(clients.min(MAX_ROUND))
+            .map(|read| self.objects.issue(active.object, Some(read)))
+            .collect()
+    }
+
+    fn fresh_update(&mut self, rng: &mut ChaCha8Rng) -> Call {
+        let mut object = self.objects.add().unwrap_or(0);
+        if self.objects.choose_accepted(object, rng).is_none() && object > 0 {
+            // Every update needs an earlier result, which a used object has.
+            self.objects.all.pop();
+            object = rng.random_range(0..object);
+        }
+        self.single_call(object, rng)
+    }
+
+    fn can_run_out(&self) -> bool {
+        self.objects.are_fixed()
+    }
+}
+
+impl Workload for ModelWorkload {
+    fn name(&self) -> &'static str {
+        "model"
+    }
+
+    /// Only a restart on a crash state calls this. It uses the latest objects, and some new ones.
+    fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
+        match self
+            .objects
+            .all
+            .len()
+            .checked_sub(rng.random_range(1..=2 * self.keys))
+        {
+            Some(object) if rng.random_ratio(3, 4) => self.single_call(object, rng),
+            _ => self.fresh_update(rng),
+        }
+    }
+
+    fn rounds(&mut self) -> Option<&mut dyn Rounds> {
+        Some(self)
+    }
+
+    fn updates(&self) -> Updates {
+        let updates = self.objects.model.operations.iter().filter(|one| !one.is_read());
+        Updates::named(updates.map(|one| one.name.as_str()))
+    }
+
+    fn on_completed(&mut self, operation: &Operation) {
+        if let Some(opening) = &mut self.opening {
+            opening.on_completed(&self.objects, operation);
+        } else if let Some(index) = self.objects.model.index_of(&operation.f)
+            && self.obstacles.get(&index) != Some(&None)
+        {
+            let obstacle = (!is_ok(operation)).then(|| match operation.precondition_failed() {
+                true => "the last one was refused".to_owned(),
+                false => format!("the last one got an error{}", error_suffix(operation)),
+            });
+            self.obstacles.insert(index, obstacle);
+        }
+        self.objects.on_completed(operation);
+    }
+
+    /// Without reads, the outcomes of updates have to show what is left.
+    fn final_calls(&mut self) -> Vec<Call> {
+        let (objects, mut calls) = (&mut self.objects, Vec::new());
+        let has_reads = objects.model.operations.iter().any(Definition::is_read);
+        let is_wanted = |one: &Definition| match has_reads {
+            true => one.is_read(),
+            // Every node gets the same call, so it must not need a unique argument.
+            false => {
+                (one.has_condition() || !one.returns.is_empty())
+                    && (one.has_source() || one.computed_arguments().next().is_none())
+            }
+        };
+        for object in 0..objects.all.len() {
+            if objects.all[object].exists {
+                calls.extend(
+                    objects
+                        .list(object, is_wanted)
+                        .iter()
+                        .map(|(_, call)| objects.to_call(object, Some(call))),
+                );
+            }
+        }
+        calls
+    }
+
+    fn accepts_final_failure(&self, call: &Operation) -> bool {
+        call.precondition_failed()
+    }
+
+    fn retries_unknown(&self) -> bool {
+        false
+    }
+
+    fn check(&self, history: &History, options: &Options) -> Vec<Classified> {
+        vec![self.objects.model.check(history, options)]
+    }
+
+    fn online_checker(&self) -> Option<Box<dyn Watch>> {
+        Some(Box::new(Online::new(Specification::new(&self.objects.model))))
+    }
+
+    fn minimum_coverage(&self) -> MinimumCoverage {
+        MinimumCoverage {
+            during_each_fault: 1,
+            ..MinimumCoverage::default()
+        }
+    }
+
+    fn coverage_gap(&self, _history: &History) -> Option<Gap> {
+        let model = Some(&self.objects.model).filter(|_| self.opening.is_none())?;
+        if let Some(failure) = &self.objects.failure {
+            return Some(Gap::new(GapKind::WrongModel, model.describe_failure(failure)));
+        }
+        model
+            .operations
+            .iter()
+            .enumerate()
+            .find_map(|(index, operation)| {
+                let why = self
+                    .obstacles
+                    .get(&index)
+                    .map_or(Some("none was sent"), Option::as_deref)?;
+                Some(Gap::new(
+                    GapKind::TooFewOperations,
+                    format!("no `{}` succeeded under load: {why}", operation.name),
+                ))
+            })
+    }
+}
