@@ -124,11 +124,20 @@ impl Headline {
                 }),
             panic.map(ToString::to_string),
         ];
+        let mistake = verdict
+            .filter(|_| is_unknown)
+            .and_then(VerdictRecord::model_mistake)
+            .unwrap_or_default();
+        let exchange = mistake
+            .lines()
+            .skip(1)
+            .map(|line| words::sanitize(line, MAX_HEADLINE_CHARS));
         let crashes = evidence.crashes.iter().flat_map(Crashes::describe);
         Headline {
             line,
             details: rest
                 .into_iter()
+                .chain(exchange)
                 .chain(crashes)
                 .chain(details.into_iter().flatten())
                 .chain(
@@ -308,7 +317,13 @@ pub(crate) fn is_above(finding: &Finding, verdict: &VerdictRecord) -> bool {
 
 /// Whether the headline is the first coverage gap.
 pub(crate) fn missing_is_above(verdict: &VerdictRecord) -> bool {
-    verdict.outcome == RunOutcome::Unknown && verdict.open_check().is_none()
+    verdict.outcome == RunOutcome::Unknown
+        && (verdict.open_check().is_none()
+            || verdict
+                .coverage
+                .missing
+                .first()
+                .is_some_and(|first| Some(first.as_str()) == verdict.model_mistake()))
 }
 
 /// Whether the counterexamples of a property are the output of a node or of the user's checker.
@@ -530,6 +545,12 @@ pub(crate) fn log_reports(verdict: &VerdictRecord) -> Vec<String> {
 }
 
 fn describe_undecided(verdict: &VerdictRecord) -> String {
+    if let Some(mistake) = verdict.model_mistake() {
+        return words::capitalize(&words::sanitize(
+            mistake.lines().next().unwrap_or_default(),
+            MAX_HEADLINE_CHARS,
+        ));
+    }
     if let Some(finding) = verdict.open_check() {
         return words::sanitize(&finding.sentence, MAX_HEADLINE_CHARS);
     }

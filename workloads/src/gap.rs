@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The property of a finding that is unknown because of a mistake in a user's model.
+pub const WRONG_MODEL: &str = "model";
+
 /// Something that a valid verdict needs evidence of, and that the run did not show.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {

@@ -51,7 +51,7 @@ pub mod workload;
 mod size;
 
 pub use catalogue::{CATALOGUE, UnknownWorkload, all, build, find, guarantees_of};
-pub use gap::{Gap, GapKind};
+pub use gap::{Gap, GapKind, WRONG_MODEL};
 pub use guarantee::Guarantee;
 pub use guarantees::{Guarantees, Properties, Property, Subject};
 pub use load::{Load, LoadOption};

@@ -173,6 +173,11 @@ fn the_system_file_reference_is_the_schema() {
         ("`[role.NAME]`", &tables["role"]),
         ("`[fault.NAME]`", &tables["fault"]),
         ("`[membership]`", &tables["membership"]),
+        ("`[model.NAME]`", &tables["model"]),
+        (
+            "`[model.NAME.OPERATION]`",
+            &tables["model"]["additionalProperties"]["additionalProperties"],
+        ),
         ("`[workload.NAME]`", &tables["workload"]),
         ("`[hunt]`", &tables["hunt"]),
     ] {

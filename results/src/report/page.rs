@@ -218,7 +218,7 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
                     .coverage
                     .missing
                     .iter()
-                    .map(|missing| words::sanitize(missing, 400))
+                    .map(|missing| words::sanitize(&missing.replace('\n', "; "), 400))
                     .collect()
             })
             .unwrap_or_default(),

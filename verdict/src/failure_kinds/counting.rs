@@ -1,6 +1,7 @@
 //! How a run counts in a hunt. The run's own verdict never changes.
 
-use perjury_workloads::GapKind;
+use perjury_checker::Verdict;
+use perjury_workloads::{GapKind, WRONG_MODEL};
 use serde::{Deserialize, Serialize};
 
 use super::NamedFailure;
@@ -49,6 +50,20 @@ pub struct CountedRun {
     pub gap: Option<String>,
 }
 
+impl VerdictRecord {
+    /// The error in a user's model, or its disagreement with the system. Further lines have the details.
+    pub fn model_mistake(&self) -> Option<&str> {
+        let mut gaps = self.coverage.gap_kinds.iter().zip(&self.coverage.missing);
+        let error = self
+            .findings
+            .iter()
+            .find(|one| one.property == WRONG_MODEL && one.verdict == Verdict::Unknown);
+        let gap = gaps.find(|(kind, _)| **kind == GapKind::WrongModel);
+        gap.map(|(_, message)| message.as_str())
+            .or(error.map(|one| one.sentence.as_str()))
+    }
+}
+
 /// Counts a run. `hidden` are the failures that were found by checking past its known anomalies.
 pub fn count_run(
     verdict: &VerdictRecord,
@@ -63,7 +78,11 @@ pub fn count_run(
     let failures: Vec<_> = verdict.failures().into_iter().chain(hidden).map(count).collect();
     let mut excused: Vec<(CountedFailure, ExcuseKind)> = Vec::new();
     let mut unresolved: Vec<CountedFailure> = Vec::new();
-    for failure in verdict.unresolved_failures().into_iter().map(count) {
+    let open = verdict
+        .unresolved_failures()
+        .into_iter()
+        .filter(|_| verdict.model_mistake().is_none());
+    for failure in open.map(count) {
         if !failure.is_known
             && failures
                 .iter()
@@ -73,7 +92,17 @@ pub fn count_run(
             unresolved.push(failure);
         }
     }
-    for (failure, why) in verdict.excused_failures() {
+    // It may hide any violation, even if other runs do not reach it.
+    unresolved.extend(verdict.model_mistake().map(|why| CountedFailure {
+        kind: WRONG_MODEL.to_owned(),
+        description: why.replace('\n', "; "),
+        is_known: false,
+    }));
+    for (failure, why) in verdict
+        .excused_failures()
+        .into_iter()
+        .filter(|(_, why)| why.excuse != ExcuseKind::WrongModel)
+    {
         let failure = count(failure.with_excuse(why));
         let mut listed = failures
             .iter()
@@ -104,7 +133,7 @@ pub fn count_run(
         RunOutcome::Unknown if lacks_only_assertions => RunClass::Valid,
         RunOutcome::Unknown | RunOutcome::Interrupted => RunClass::Unknown,
     };
-    let gap = gap.filter(|_| verdict.open_check().is_none());
+    let gap = gap.filter(|_| verdict.open_check().is_none() && verdict.model_mistake().is_none());
     CountedRun {
         class,
         failures,

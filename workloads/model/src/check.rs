@@ -6,7 +6,8 @@ use std::sync::Arc;
 use perjury_checker::anomaly::{AnomalyKind, Classified};
 use perjury_checker::history::access::is_ok;
 use perjury_checker::words::{capitalize, describe_call, join_with_and, short_value};
-use perjury_checker::{History, Operation, Options, Outcome, Value, Verdict, linearizability};
+use perjury_checker::{Finding, History, Operation, Options, Outcome, Value, Verdict, linearizability};
+use perjury_workloads::WRONG_MODEL;
 
 use crate::explain::{Explanation, explain};
 use crate::model::{Argument, Model};
@@ -16,10 +17,10 @@ use crate::values::{self, elements};
 /// The counterexamples are the smallest among those of this many objects.
 const CANDIDATES: usize = 12;
 
-fn undecided(mut found: Classified, why: &str) -> Classified {
-    (found.verdict, found.sentence) = (Verdict::Unknown, format!("Verdict unknown: {why}."));
-    found.witnesses.clear();
-    found
+fn mistaken(found: Classified, why: &str) -> Classified {
+    Finding::new(WRONG_MODEL, Verdict::Unknown, format!("{}.", capitalize(why)), "")
+        .with_evidence(found.operations, Vec::new())
+        .into()
 }
 
 impl Model {
@@ -34,14 +35,14 @@ impl Model {
         let mut found = linearizability::classify(history, &specification, &search);
         match (found.verdict, specification.failure.get()) {
             (Verdict::Valid, _) => return self.qualify(found, history),
-            (_, Some(failure)) => return undecided(found, &self.describe_failure(failure)),
+            (_, Some(failure)) => return mistaken(found, &self.describe_failure(failure)),
             (Verdict::Unknown, None) => return found,
             (Verdict::Invalid, None) => {}
         }
         let witnesses = std::mem::take(&mut found.witnesses).into_iter();
         let mut all = Vec::from_iter(witnesses.map(|witness| explain(self, history, witness, options)));
         if let Some(why) = all.iter().find_map(|one| self.wrong_shape(history, one)) {
-            return undecided(found, &why);
+            return mistaken(found, &why);
         }
         all.sort_by_key(|one| (!one.has_state, one.witness.operations.len(), one.summary.len()));
         all.truncate(options.witnesses);
@@ -69,10 +70,9 @@ impl Model {
             self.operations[*index].has_condition() || !self.operations[*index].returns.is_empty()
         };
         if !succeeded.union(&refused).any(is_checked) {
-            return undecided(
-                found,
-                "no operation with `when` or `returns` completed, so nothing was checked",
-            );
+            found.verdict = Verdict::Unknown;
+            found.sentence = "Verdict unknown: no operation with `when` or `returns` completed.".to_owned();
+            return found;
         }
         let untested = succeeded
             .difference(&refused)

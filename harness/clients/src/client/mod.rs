@@ -112,7 +112,12 @@ impl TemplateClient<'_> {
             };
             for name in &step.keeps {
                 if values[name].is_null() || values[name] == "" {
-                    return Outcome::Unreadable(format!("`keep` found no value for {name} in the response"));
+                    let got = log
+                        .raws
+                        .last()
+                        .map(|raw| raw.got.describe(MAX_QUOTED_CHARS))
+                        .unwrap_or_default();
+                    return Outcome::Unreadable(format!("`keep` found no value for {name} in {got}"));
                 }
                 request.object[name] = values[name].clone();
             }

@@ -337,6 +337,14 @@ impl Hunt<'_> {
                     && fits(&run.spec, time_left(overhead));
                 let examined = run.result.as_ref().ok().filter(|_| may_repeat);
                 let repeat = examined.and_then(|one| repeat::with_less_load(&run.spec, &one.counted));
+                if run
+                    .result
+                    .as_ref()
+                    .is_ok_and(|one| one.scratch.run.verdict.model_mistake().is_some())
+                {
+                    // Further runs would repeat it.
+                    started = self.runs;
+                }
                 let is_last_try = repeat.is_none();
                 repeats.extend(repeat);
                 error = self

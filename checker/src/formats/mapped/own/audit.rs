@@ -93,7 +93,7 @@ impl Audit {
             if !is_result {
                 doubt = doubt.or_field("it names the object", "key", &path.text);
             }
-            Some(or_outcomes(doubt, f, &path.text, value).or_mark(
+            Some(or_outcomes(doubt, f.name(), &path.text, value).or_mark(
                 "none of its values matters",
                 &format!("{f}.ok"),
                 &path.text,

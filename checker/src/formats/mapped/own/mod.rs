@@ -185,8 +185,8 @@ impl Pass<'_> {
                 "name the field with --field f=NAME, or translate a code with --mark OPERATION:NAME=CODE",
             )
         })?;
-        record.f = Some(&f);
         let operation = self.operations.get(&f).copied();
+        (record.f, record.name) = (Some(&f), operation.map_or(f.name(), |one| &one.name));
         let arguments = record.take_arguments(operation.map_or(&[], |one| &one.arguments));
         record.take_key(&mut row);
         for role in [Role::Node, Role::Index, Role::Time, Role::Start]
@@ -267,10 +267,7 @@ impl Pass<'_> {
             .filter(|_| has_arguments && !has_names || key.is_some())
             .into_iter()
             .for_each(|cell| _ = record.take_path(cell.0));
-        let f = operation.map_or_else(
-            || record.f.cloned().unwrap_or(Function::Read),
-            |one| Function::Other(one.name.as_str().into()),
-        );
+        let f = Function::Other(record.name.into());
         let arguments = match (operation, elements(&value)) {
             (None, _) => value,
             (_, [_, Value::Nil]) if named.is_empty() && is_invocation => {

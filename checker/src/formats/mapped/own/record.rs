@@ -14,6 +14,8 @@ use crate::history::{Function, PRECONDITION_FAILED, Value};
 pub(super) struct OwnRecord<'r> {
     pub paths: &'r Paths<'r>,
     pub f: Option<&'r Function>,
+    /// The model's name for the function.
+    pub name: &'r str,
     pub line: u64,
     cells: &'r [Cell<'r>],
     layout: Layout,
@@ -24,7 +26,7 @@ pub(super) struct OwnRecord<'r> {
 }
 
 /// Offers each outcome for the value of a field.
-pub(super) fn or_outcomes(doubt: Doubt, f: &Function, path: &str, value: &str) -> Doubt {
+pub(super) fn or_outcomes(doubt: Doubt, f: &str, path: &str, value: &str) -> Doubt {
     let outcomes = [
         ("the model has to explain this refusal", "refused"),
         ("it had no effect, which is legal in any state", "fail"),
@@ -41,6 +43,7 @@ impl<'r> OwnRecord<'r> {
         let mut record = OwnRecord {
             paths,
             f: None,
+            name: "",
             line,
             cells,
             layout,
@@ -291,14 +294,19 @@ impl<'r> OwnRecord<'r> {
         let stated = [Signal::Info, Signal::Mismatch, Signal::Fail]
             .into_iter()
             .find(|signal| signals.contains(signal));
-        match (stated, unknown.zip(self.f)) {
-            (None, Some(((path, value), f))) => {
+        match (stated, unknown) {
+            (None, Some((path, value))) => {
                 let problem = format!(
                     "the field {} is {}, which can mean several outcomes",
                     quote(&path.text),
                     quote(&value)
                 );
-                Err(or_outcomes(Doubt::new(self.line, problem), f, &path.text, &value))
+                Err(or_outcomes(
+                    Doubt::new(self.line, problem),
+                    self.name,
+                    &path.text,
+                    &value,
+                ))
             }
             _ => Ok(stated.unwrap_or(Signal::Ok)),
         }
