@@ -28,6 +28,7 @@ pub fn trials() -> Vec<Trial> {
             "library: many results of the wrong shape are not valid",
             wrong_shapes,
         ),
+        Trial::test("library: a client performs the operations of a model", own_model),
         Trial::test("library: load options reach a client", load_options),
         Trial::test("library: invalid options are usage errors", invalid_options),
     ];
@@ -47,6 +48,52 @@ fn test_of(folder: &Path, mistake: &str) -> Result<Test, Failed> {
         .store(folder.join("runs"))
         .time_limit(Duration::from_secs(4))
         .rate(100.0))
+}
+
+fn own_model() -> Result<(), Failed> {
+    const MODEL: &str = "[client]\ncreate = true\n[model.seats]\nstate.left = 2\n\
+        add = { args.n = [1], when = 'left >= n', then.left = 'left - n' }\nget.returns = 'left'";
+    let (folder, file) = (tempfile::tempdir()?, store_file("none")?);
+    write(
+        folder.path(),
+        &[file.split("[client]").next().unwrap_or_default(), MODEL].concat(),
+    )?;
+    for (has_race, verdict) in [(false, Verdict::Valid), (true, Verdict::Invalid)] {
+        let shows = Arc::new(Mutex::new(Vec::<i64>::new()));
+        let client = move |_: Node, operation: Operation| {
+            let Operation::Custom { name, key, .. } = operation else {
+                panic!("unexpected {operation:?}")
+            };
+            let mut all = shows.lock().expect("no panic");
+            let response = match (&*name, key.parse::<usize>()) {
+                ("get", Ok(id)) => Response::Ok(all[id].into()),
+                ("add", Ok(id)) if all[id] <= 0 => Response::Mismatch,
+                ("add", Ok(id)) => {
+                    if has_race {
+                        drop(all);
+                        std::thread::sleep(Duration::from_millis(10));
+                        all = shows.lock().expect("no panic");
+                    }
+                    all[id] -= 1;
+                    Response::OK
+                }
+                _ => {
+                    all.push(2);
+                    Response::Ok(Value::Int(all.len() as i64 - 1))
+                }
+            };
+            async move { Ok(response) }
+        };
+        let test = Test::from_file(folder.path().join("mykv.toml"))?.store(folder.path().join("runs"));
+        assert_eq!(
+            test.time_limit(Duration::from_secs(2))
+                .client(client)
+                .run()?
+                .verdict(),
+            verdict
+        );
+    }
+    Ok(())
 }
 
 fn violation() -> Result<(), Failed> {

@@ -10,6 +10,7 @@ mod commands;
 mod failpoints;
 mod fresh_keys;
 mod hunts;
+mod models;
 mod needs;
 mod one_mount;
 mod plans;
@@ -37,7 +38,8 @@ fn main() -> ExitCode {
         .chain(broker::rows())
         .chain(failpoints::rows())
         .chain(fresh_keys::rows())
-        .chain(clients::rows());
+        .chain(clients::rows())
+        .chain(models::rows());
     if let Ok(seeds) = std::env::var("SCENARIO_SEEDS") {
         let seeds = seeds.parse().expect("SCENARIO_SEEDS is a number");
         return ExitCode::from(u8::from(!rates::measure(&arguments, rows.collect(), seeds)));
@@ -49,6 +51,7 @@ fn main() -> ExitCode {
         .chain(restart_site::trials())
         .chain(restart_library::trials())
         .chain(hunts::trials())
+        .chain(models::trials())
         .chain(one_mount::trials())
         .chain(commands::trials());
     libtest_mimic::run(&arguments, trials.collect()).exit_code()

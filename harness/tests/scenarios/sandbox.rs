@@ -33,7 +33,7 @@ impl Sandbox {
         if let Some(python) = crate::needs::python() {
             symlink(python, bin.join("python3"))?;
         }
-        let examples = ["broker", "failpoints", "objects", "sqlite", "store"]
+        let examples = ["broker", "failpoints", "models", "objects", "sqlite", "store"]
             .map(|name| fs::read_dir(example(name)).expect("an example"));
         for entry in examples.into_iter().flatten() {
             let entry = entry?;

@@ -11,7 +11,7 @@ fn root() -> PathBuf {
 }
 
 /// Each crate's folder, and the other crates that it may depend on.
-const ALLOWED_DEPENDENCIES: [(&str, &str); 22] = [
+const ALLOWED_DEPENDENCIES: [(&str, &str); 23] = [
     ("checker", ""),
     ("nemesis", ""),
     ("nemesis/disk", ""),

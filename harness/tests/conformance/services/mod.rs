@@ -10,8 +10,8 @@ use crate::files::RUNS;
 use crate::run::{self, OUTPUT};
 use server::Method;
 
-/// The seeds below this have one method each.
-pub const QUICK_SEEDS: u64 = Method::ALL.len() as u64;
+/// The seeds below this have each method once with a built-in workload, and once with a model.
+pub const QUICK_SEEDS: u64 = 2 * Method::ALL.len() as u64;
 
 /// A busy machine can leave a run without a verdict.
 const MAX_TRIES: u64 = 3;
@@ -32,19 +32,40 @@ members = ["GET /{{ key }}", "json"]
 fail = "status == 402"
 "#;
 
+/// With this, the same requests are the operations of a model.
+const MODEL: &str = r#"refused = "status == 409"
+create = { request = "POST /new", keep.id = "text" }
+
+[model.shelf]
+state = { items = [] }
+add = { args.value = "unique", when = "items|length < 6", then.items = "(items + [value])|sort" }
+members = { returns = "items" }
+"#;
+
+fn has_model(seed: u64) -> bool {
+    seed % QUICK_SEEDS >= QUICK_SEEDS / 2
+}
+
 pub fn trial(seed: u64) -> Trial {
     let method = Method::of(seed);
-    Trial::test(format!("service {seed}: {method:?}"), move || match method {
-        Method::Retries => expect(seed, "-n requests -t 16s", 0, "request points"),
-        Method::Exits => expect(seed, "-n request-close -t 5s", 0, "may have lost its store"),
-        Method::IgnoresClientToken => expect(seed, "-n none -t 4s", 1, "duplicated in the set"),
-        // Their bugs need a request that has taken effect.
-        Method::RetriesWithNewToken | Method::ReportsFailure => {
-            let faults = "-n request-error,request-close -t 7s --failpoints";
-            expect(seed, &format!("{faults} before.POST"), 0, "before POST /")?;
-            expect(seed, &format!("{faults} after.POST"), 1, "after POST /")
-        }
-    })
+    let (kind, duplicate) = match has_model(seed) {
+        true => (" with a model", "model shelf"),
+        false => ("", "duplicated in the set"),
+    };
+    Trial::test(
+        format!("service {seed}: {method:?}{kind}"),
+        move || match method {
+            Method::Retries => expect(seed, "-n requests -t 16s", 0, "request points"),
+            Method::Exits => expect(seed, "-n request-close -t 5s", 0, "may have lost its store"),
+            Method::IgnoresClientToken => expect(seed, "-n none -t 4s", 1, duplicate),
+            // Their bugs need a request that has taken effect.
+            Method::RetriesWithNewToken | Method::ReportsFailure => {
+                let faults = "-n request-error,request-close -t 7s --failpoints";
+                expect(seed, &format!("{faults} before.POST"), 0, "before POST /")?;
+                expect(seed, &format!("{faults} after.POST"), 1, "after POST /")
+            }
+        },
+    )
 }
 
 /// A worker that no client depends on never starts again after a kill. Its exits are excused, but it has not recovered.
@@ -80,6 +101,12 @@ fn expect_with(tables: &str, seed: u64, options: &str, exit: i32, text: &str) ->
         crate::SERVICE
     );
     let mut file = [FILE, tables].concat().replace("PROGRAM", &program);
+    if has_model(seed) {
+        file = file
+            .replace("{{ key }}", "{{ id }}")
+            .replace("\"json\"", "\"json|sort\"")
+            + MODEL;
+    }
     if Method::of(seed) == Method::RetriesWithNewToken {
         // A client's resend would expose it without a lost response.
         file = file

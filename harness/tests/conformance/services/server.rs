@@ -6,6 +6,9 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::Mutex;
 use std::time::Duration;
 
+const SHELF_SIZE: usize = 6;
+const FULL: &str = "full";
+
 /// What a service does if its store gives no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
@@ -69,11 +72,19 @@ pub fn main(seed: u64, arguments: &[String]) -> io::Result<()> {
     Ok(())
 }
 
-/// `POST /KEY/VALUE?TOKEN` adds a value, and `GET /KEY` lists them.
+/// `POST /KEY/VALUE?TOKEN` adds a value, and `GET /KEY` lists them. `POST /new` returns the key of a set with limited room.
 fn apply(items: &mut BTreeMap<String, BTreeMap<String, String>>, line: &str) -> String {
     let parts = Vec::from_iter(line.split(['/', '?']).map(str::to_owned));
+    if parts[1] == "new" {
+        let key = format!("shelf{}", items.len());
+        items.insert(key.clone(), BTreeMap::new());
+        return key;
+    }
     let set = items.entry(parts[1].clone()).or_default();
     if let [_, _, value, token] = &parts[..] {
+        if parts[1].starts_with("shelf") && set.len() >= SHELF_SIZE && !set.contains_key(token) {
+            return FULL.to_owned();
+        }
         set.insert(token.clone(), value.clone());
         return String::new();
     }
@@ -88,6 +99,7 @@ fn forward(method: Method, store: &str, line: &str, connection: u16) -> (u16, St
             _ => line.to_owned(),
         };
         match (request(store, &line), method) {
+            (Some(body), _) if body == FULL => return (409, body),
             (Some(body), _) => return (200, body),
             (None, Method::Exits) => std::process::exit(1),
             (None, Method::ReportsFailure) => return (402, String::new()),

@@ -18,7 +18,7 @@ use crate::random::{Random, Stream};
 use crate::run::{self, OUTPUT, run_line};
 
 /// The seeds below this have each command once for each system.
-pub const QUICK_SEEDS: u64 = 2 * COMMANDS.len() as u64;
+pub const QUICK_SEEDS: u64 = (SYSTEMS.len() * COMMANDS.len()) as u64;
 
 /// A busy machine can leave a correct store without a verdict.
 const MAX_TRIES: u64 = 3;
@@ -61,6 +61,23 @@ members = ["GET /members/{{ key }}", "json"]
 add = "POST /add/{{ key }}/{{ value }}"
 "#;
 
+/// It replaces the client of the service. The first member of a set shows that it was created.
+const MODEL: &str = r#"
+[model.guests]
+state = { guests = [0] }
+invite = { args.guest = "unique", when = "guests|length < 8", then.guests = "(guests + [guest])|sort" }
+list = { returns = "guests" }
+
+[client]
+idempotent = "invite"
+create = "POST /add/{{ key }}/0"
+invite = { request = "POST /invite/{{ key }}/{{ guest }}", refused = "status == 409" }
+list = ["GET /members/{{ key }}", "(json or [])|sort"]
+"#;
+
+/// Their number has no common factor with that of the commands.
+const SYSTEMS: [&str; 3] = ["cluster", "service", "model"];
+
 const REGRESSION: &str = r#"{"perjury_regression": 1, "failure": "node crashed", "reproduced": {"failures": 10, "runs": 10},
   "coverage": {"effective_faults": 1}, "target": {"external": {"system": "./store.toml"}}, "settings": {},
   "options": {"time_limit": "2s", "rate": 60, "recovery_limit": "3s"},
@@ -88,7 +105,7 @@ pub enum Trigger {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Setting {
     command: &'static str,
-    is_service: bool,
+    system: &'static str,
 }
 
 /// How many requests and starts a command has if the store behaves.
@@ -102,11 +119,7 @@ impl fmt::Display for Setting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.command.split(' ').next().unwrap_or_default();
         let images = if self.has_images() { " with images" } else { "" };
-        write!(
-            f,
-            "{name}{images}, {}",
-            if self.is_service { "service" } else { "cluster" }
-        )
+        write!(f, "{name}{images}, {}", self.system)
     }
 }
 
@@ -132,10 +145,13 @@ impl Setting {
             crate::SWEPT_NODE,
             path.display()
         );
-        let (file, workload) = if self.is_service {
-            (SERVICE, "set")
-        } else {
-            (CLUSTER, "register")
+        let (file, workload) = match self.system {
+            "cluster" => (CLUSTER.to_owned(), "register"),
+            "service" => (SERVICE.to_owned(), "set"),
+            _ => (
+                [SERVICE.split("[client]").next().unwrap_or_default(), MODEL].concat(),
+                "guests",
+            ),
         };
         fs::write(path.join("store.toml"), file.replace("PROGRAM", &program))?;
         fs::write(path.join("regression.json"), REGRESSION)?;
@@ -182,7 +198,7 @@ fn read(folder: &Path, name: &str) -> String {
 pub fn trial(seed: u64) -> Trial {
     let setting = Setting {
         command: COMMANDS[seed as usize % COMMANDS.len()],
-        is_service: seed % 2 == 1,
+        system: SYSTEMS[seed as usize % SYSTEMS.len()],
     };
     Trial::ignorable_test(format!("sweep {seed}: {setting}"), move || match allowed::disks()
         .and_then(|()| allowed::system_calls())

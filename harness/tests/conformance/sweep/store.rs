@@ -21,6 +21,7 @@ pub const WITNESSES: &str = "perjury-witnesses";
 pub const ORDER: &str = "perjury-order";
 
 pub const LAST_WORDS: &str = "fatal swept away";
+const MAX_GUESTS: usize = 8;
 const PHANTOM: u64 = 987_654_321;
 
 /// After this time, the client of a write has had its acknowledgement.
@@ -58,7 +59,15 @@ fn record(truth: &Path, name: &str, text: &str) -> io::Result<u64> {
 }
 
 impl State {
-    /// Applies `/write/KEY/VALUE` or `/add/KEY/VALUE`. Both are idempotent.
+    /// Whether a set has no room for the value in a path. A repeated request succeeds again.
+    fn is_full(&self, key: &str, path: &str) -> bool {
+        let members = self.entries.get(key).and_then(|entry| entry.value.as_array());
+        members.is_some_and(|all| {
+            all.len() >= MAX_GUESTS && !all.iter().any(|one| path.ends_with(&format!("/{one}")))
+        })
+    }
+
+    /// Applies `/write/KEY/VALUE`, or adds the value to a set. Both are idempotent.
     fn apply(&mut self, path: &str, acknowledged: Option<(Instant, u16)>) -> Option<()> {
         let ["", verb, key, value] = Vec::from_iter(path.split('/'))[..] else {
             return None;
@@ -185,6 +194,9 @@ impl Process {
             return Ok((status, body, false));
         }
         let mut state = self.state.lock().expect("no panic");
+        if verb == "invite" && state.is_full(key, path) {
+            return Ok((409, "full".to_owned(), false));
+        }
         if !is_read {
             // The line break ends a record that a crash has torn.
             state.log.write_all(format!("\n{path};").as_bytes())?;

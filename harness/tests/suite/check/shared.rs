@@ -22,6 +22,38 @@ fn every_layout_case_has_its_exit_code() {
     check_cases("layouts");
 }
 
+#[test]
+#[ignore = "needs PERJURY_HISTORIES; .ci/run runs it where that folder exists"]
+fn the_example_models_decide_their_cases() {
+    const VERSION: &str = "--mark refused:Output.Err=ErrVersion";
+    let root = PathBuf::from(std::env::var_os("PERJURY_HISTORIES").expect("PERJURY_HISTORIES is set"));
+    let scratch = tempfile::tempdir().expect("a temporary folder");
+    for (file, model, options, code) in [
+        ("version-put-correct.jsonl", "versioned", VERSION, 0),
+        ("version-put-twice.jsonl", "versioned", VERSION, 1),
+        ("version-put-rejected-applied.jsonl", "versioned", VERSION, 1),
+        (
+            "queue-refuses-with-room.json",
+            "bounded-queue",
+            "--mark refused:status=full",
+            1,
+        ),
+        ("hash-loses-field.jsonl", "hash", "", 1),
+    ] {
+        let mut first = perjury(scratch.path(), &format!("check --store runs {options} --model"));
+        first
+            .arg(format!(
+                "{}/../examples/models/{model}.toml",
+                env!("CARGO_MANIFEST_DIR")
+            ))
+            .arg(root.join("models").join(file));
+        for mut command in [first, perjury(scratch.path(), "check runs/latest")] {
+            let output = command.output().expect("perjury runs");
+            assert_eq!(output.status.code(), Some(code), "{file}: {}", printed(&output));
+        }
+    }
+}
+
 fn check_cases(name: &str) {
     let root = std::env::var_os("PERJURY_HISTORIES").expect("PERJURY_HISTORIES is set");
     let folder = PathBuf::from(root).join(name);

@@ -1,0 +1,155 @@
+//! Recorded histories, from their files to their sentences.
+
+use std::sync::Arc;
+
+use perjury_checker::Options;
+use perjury_checker::formats::{ReadOptions, open_with};
+use perjury_model::Model;
+
+use crate::{model, wallet};
+
+/// The verdict and its sentence, or the reader's error.
+fn check(model: &Arc<Model>, marks: &[&str], file: &str) -> String {
+    let mut options = ReadOptions::default();
+    options.own_operations = model.signatures();
+    marks.iter().for_each(|mark| options.mark(mark).expect("a mark"));
+    options.allow_missing_fields();
+    let mut history = match open_with(file.as_bytes(), &options) {
+        Ok((reading, _)) => reading.history,
+        Err(error) => return format!("error: {error}"),
+    };
+    if let Err(error) = model.complete_arguments(&mut history) {
+        return format!("error: {error}");
+    }
+    let found = model.check(&history, &Options::default());
+    format!("{}: {}", found.verdict, found.sentence)
+}
+
+#[track_caller]
+fn expect(found: String, start: &str) {
+    assert!(found.starts_with(start), "{found}");
+}
+
+/// Whole operations, one after another.
+fn sequence(records: &[&str]) -> String {
+    let line = |(at, fields)| format!("{{\"call\":{at}0,\"return\":{at}5,{fields}}}\n").replace('\'', "\"");
+    (1..).zip(records).map(line).collect()
+}
+
+#[test]
+fn a_counterexample_begins_at_the_last_certain_state() {
+    let wallet = wallet::parse(wallet::FILE);
+    let check = |rows: &str| {
+        let file = format!(
+            "op,n,start,end,status,result deposit,1,1,2,ok, deposit,2,3,4,ok, balance,,5,6,ok,3 {rows} "
+        );
+        check(&wallet, &["refused:status=low"], &file.replace(' ', "\n"))
+    };
+    for (rows, sentence) in [
+        (
+            "withdraw,2,7,9,ok, withdraw,3,8,10,ok,",
+            "invalid: The balance was 3; withdraw(2) and withdraw(3) overlapped, and both succeeded.",
+        ),
+        ("withdraw,2,7,9,low, withdraw,3,8,10,ok,", "valid"),
+        (
+            "deposit,1,7,9,ok, deposit,2,8,10,ok, balance,,11,12,ok,5",
+            "invalid: deposit(1) and deposit(2) overlapped, and both succeeded; then balance() returned 5 instead of 6.",
+        ),
+        (
+            "deposit,1,7,9,fail, balance,,11,12,ok,4",
+            "invalid: The balance was 3; deposit(1) failed; then balance() returned 4 instead of 3.",
+        ),
+        (
+            "balance,,11,12,ok,0",
+            "invalid: The balance was 3; balance() returned 3; then balance() returned 0 instead of 3.",
+        ),
+        (
+            "deposit,1,7,9,timeout, balance,,11,12,ok,3 balance,,13,14,ok,4.00",
+            "valid",
+        ),
+        (
+            "deposit,1,7,9,timeout, balance,,11,12,ok,5",
+            "invalid: The balance was 3; deposit(1) was indeterminate; then balance() returned 5.",
+        ),
+        (
+            "withdraw,2,7,9,busy,",
+            "error: line 5: the field \"status\" is \"busy\"",
+        ),
+        ("close,,7,9,ok,", "unknown"),
+    ] {
+        expect(check(rows), sentence);
+    }
+}
+
+#[test]
+fn a_field_that_may_matter_is_a_question() {
+    let wallet = wallet::parse(wallet::FILE);
+    let file = sequence(&[
+        "'op':'deposit','n':1,'output':true",
+        "'op':'withdraw','n':2,'output':false",
+    ]);
+    expect(check(&wallet, &[], &file), "error: line 2");
+    expect(check(&wallet, &["withdraw.refused:output=false"], &file), "valid");
+    let file = sequence(&[
+        "'op':'deposit','n':1,'account':'a'",
+        "'op':'balance','output':0,'account':'b'",
+    ]);
+    assert!(check(&wallet, &[], &file).contains("--field key=account"));
+    expect(
+        check(&wallet, &[], &sequence(&["'op':'balance','output':{'funds':0}"])),
+        "unknown: `balance` returns values such as",
+    );
+}
+
+#[test]
+fn a_cancellation_gets_its_seats_from_its_booking() {
+    let booking = wallet::parse(include_str!("../../../../examples/models/booking.toml"));
+    let check = |last| {
+        check(
+            &booking,
+            &[],
+            &sequence(&[
+                "'op':'book','value':2,'output':'b7'",
+                "'op':'cancel','value':'b7'",
+                last,
+            ]),
+        )
+    };
+    expect(check("'op':'seats','output':4"), "valid");
+    expect(check("'op':'seats','output':3"), "invalid");
+    expect(check("'op':'cancel','value':'b7'"), "invalid");
+    expect(check("'op':'cancel','value':'b8'"), "error");
+}
+
+#[test]
+fn fractions_add_up_in_any_order() {
+    let sum = model("state.sum = 0\nadd = { args = ['n'], then.sum = 'sum + n' }\nread.returns = 'sum'");
+    let check = |last| {
+        check(
+            &sum,
+            &[],
+            &sequence(&["'op':'add','n':0.1", "'op':'add','n':'0.20'", last]),
+        )
+    };
+    expect(check("'op':'read','output':'0.30'"), "valid");
+    expect(check("'op':'read','output':0.31"), "invalid");
+}
+
+#[test]
+fn an_expression_that_fails_is_no_violation() {
+    for expression in [
+        "1 // (n - 5)",
+        "x + [n][3]",
+        "n|no_such_filter",
+        "range(99999)|list * 999",
+        "'a' * 99999999",
+    ] {
+        let model = model(&format!(
+            "state.x = 0\nstep = {{ args = ['n'], returns = \"{expression}\" }}"
+        ));
+        expect(
+            check(&model, &[], &sequence(&["'op':'step','n':5,'output':1"])),
+            "unknown: The model has an error at m.toml:3",
+        );
+    }
+}
