@@ -57,7 +57,10 @@ pub struct OwnOperation {
     pub arguments: Vec<String>,
     /// The arguments that a record may lack.
     pub optional: Vec<String>,
+    pub has_condition: bool,
     pub has_result: bool,
+    /// Otherwise its result is at most an ID for later calls.
+    pub checks_result: bool,
     /// The fields of the result that are checked, unless all of it is.
     pub result_fields: Vec<String>,
 }

@@ -29,9 +29,18 @@ pub(super) struct Values {
     recent: Vec<Option<Arc<str>>>,
     /// The elements of the collections that are being read.
     stack: Vec<Value>,
+    /// Whether `10.50` and `1.05e1` become `10.5`.
+    normalizes_fractions: bool,
 }
 
 impl Values {
+    pub(super) fn with_normal_fractions() -> Self {
+        Values {
+            normalizes_fractions: true,
+            ..Values::default()
+        }
+    }
+
     /// A datum as a value. `1.0` is 1, a set is a sorted list, and a map is a sorted list of pairs.
     #[inline(always)]
     pub(super) fn value(&mut self, datum: Datum) -> Result<Value, ScanError> {
@@ -49,6 +58,12 @@ impl Values {
             Datum::Int(number) => Value::Int(number),
             Datum::Number(digits) => match whole_float(digits) {
                 Some(number) if digits.iter().any(|byte| b".eE".contains(byte)) => Value::Int(number),
+                _ if self.normalizes_fractions
+                    && digits.iter().any(|byte| b".eE".contains(byte))
+                    && let Ok(fraction) = utf8(digits)?.trim_end_matches('M').parse::<f64>() =>
+                {
+                    fraction.to_string().as_str().into()
+                }
                 _ => Value::Text(self.string(digits)?),
             },
             Datum::Text(text) | Datum::Symbol(text) => Value::Text(self.string(text)?),

@@ -3,26 +3,11 @@
 //! MiniJinja takes any text that is not empty for true, and has no stable access to its syntax tree. This module therefore adds a
 //! filter to the source.
 
-use std::sync::LazyLock;
-
-use regex::Regex;
+use perjury_model::tokens::{Token, tokenize};
 
 /// The filter that replaces false text with `false`. Its argument says whether `"0"` is false: in an expression for a value, that may
 /// be a first version.
 pub(super) const FILTER: &str = "as_condition";
-
-/// Strings and attributes are single tokens, so that no keyword is found in them.
-static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r#"(?s)"(\\.|[^"\\])*"|'(\\.|[^'\\])*'|(\.\s*)?[[:word:]]+|[=!<>]=|\S"#)
-        .expect("a valid pattern")
-});
-
-pub(super) struct Token<'s> {
-    pub text: &'s str,
-    start: usize,
-    /// The number of brackets around it.
-    depth: usize,
-}
 
 /// Applies [`FILTER`] to each operand of a valid expression that is only tested for truth. `is_condition` says whether the result
 /// is too.
@@ -46,17 +31,6 @@ pub(super) fn rewrite(source: &str, is_condition: bool) -> String {
         rewritten.insert_str(at, &format!(" {text} "));
     }
     rewritten
-}
-
-pub(super) fn tokenize(source: &str) -> Vec<Token<'_>> {
-    let mut open = 0_usize;
-    let tokens = TOKEN.find_iter(source).map(|found| {
-        let (text, start) = (found.as_str(), found.start());
-        let depth = open.saturating_sub(matches!(text, ")" | "]" | "}").into());
-        open = depth + usize::from(matches!(text, "(" | "[" | "{"));
-        Token { text, start, depth }
-    });
-    tokens.collect()
 }
 
 fn find_tested<'t>(tokens: &'t [Token<'t>], is_tested: bool, tested: &mut Vec<&'t [Token<'t>]>) {

@@ -131,14 +131,19 @@ impl SystemFile {
                 .iter()
                 .map(|value| (value.name.as_str(), value.name.as_str())),
         );
-        let is_known = |name: &str| {
-            let is_argument = self
-                .modelled(operation)
-                .is_some_and(|one| one.argument_names().any(|other| other == name));
-            !is_argument
-                && !self.defines(name)
-                && !["all", "name", "index", "leader", "version"].contains(&name)
-                || self.settings.contains_key(name)
+        let arguments = self
+            .models
+            .iter()
+            .find_map(|model| model.example_arguments(operation));
+        let is_known = |name: &str| match self
+            .modelled(operation)
+            .is_some_and(|one| one.argument_names().any(|other| other == name))
+        {
+            true => arguments.is_some(),
+            false => {
+                !self.defines(name) && !["all", "name", "index", "leader", "version"].contains(&name)
+                    || self.settings.contains_key(name)
+            }
         };
         // With other variables, a preview may take another branch than the real request.
         if !request
@@ -148,10 +153,13 @@ impl SystemFile {
         {
             return None;
         }
-        let (shared, mut seen) = (context! { ..setup, ..self.settings_context() }, BTreeSet::new());
+        let arguments = arguments.unwrap_or_else(|| context! { value => 1, old => 1, new => 2 });
+        let (shared, mut seen) = (
+            context! { ..arguments, ..setup, ..self.settings_context() },
+            BTreeSet::new(),
+        );
         for count in 0..SAMPLED_KEYS {
-            let context =
-                context! { key => format!("k{count}"), value => 1, old => 1, new => 2, ..shared.clone() };
+            let context = context! { key => format!("k{count}"), ..shared.clone() };
             let texts: Result<Vec<_>, _> = request
                 .templates()
                 .map(|text| text.template.fill(&context))

@@ -1,6 +1,6 @@
 //! What an expression uses: its fields, literals and filters. They are found once, when it is parsed.
 
-use super::conditions::{Token, tokenize};
+use perjury_model::tokens::{Token, tokenize};
 
 #[derive(Debug, Default)]
 pub(super) struct Parts {

@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use minijinja::value::ValueKind;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
+use perjury_model::tokens::without_slices;
 
 use super::conditions;
 use super::parts::Parts;
@@ -104,6 +105,20 @@ impl fmt::Debug for Template {
     }
 }
 
+/// The variables of a template with slices, including those that are sliced.
+fn sliced_names(source: &str, with_attributes: bool) -> HashSet<String> {
+    let plain = Some(without_slices(source)).filter(|plain| plain != source);
+    let names = plain.and_then(|plain| {
+        Some(
+            Environment::empty()
+                .template_from_str(&plain)
+                .ok()?
+                .undeclared_variables(with_attributes),
+        )
+    });
+    names.unwrap_or_default()
+}
+
 impl Template {
     /// Parses a template.
     ///
@@ -125,7 +140,8 @@ impl Template {
         // Leaking is harmless: a process parses only a few system files, and needs them until it exits.
         let source: &'static str = String::leak(source.to_owned());
         let template = environment.template_from_str(source)?;
-        let variables = template.undeclared_variables(false);
+        let mut variables = template.undeclared_variables(false);
+        variables.extend(sliced_names(source, false));
         Ok(Template {
             source,
             optional: variables
@@ -180,7 +196,7 @@ impl Template {
 
     /// The variables that it uses, with their attributes: `http.listen`.
     pub fn names(&self) -> HashSet<String> {
-        self.template.undeclared_variables(true)
+        &self.template.undeclared_variables(true) | &sliced_names(self.source, true)
     }
 
     /// Whether it uses this name, or an attribute of it.
@@ -265,7 +281,8 @@ impl Expression {
         let expression = ANSWERS.compile_expression(rewritten)?;
         Ok(Expression {
             source,
-            names: expression.undeclared_variables(false),
+            names: &expression.undeclared_variables(false)
+                | &sliced_names(&format!("{{{{ {source} }}}}"), false),
             parts: Arc::new(Parts::of(source)),
             expression: Arc::new(expression),
         })

@@ -39,6 +39,7 @@ pub fn trials() -> Vec<Trial> {
         scenario("models::mistakes", &[Python], mistakes),
         scenario("models::never-succeeds", &[Python], never_succeeds),
         scenario("models::built-in-workload", &[Python], built_in_workload),
+        scenario("models::misleading-names", &[Python], misleading_names),
         scenario("models::driver", &[Python], driver),
         scenario("models::crash-states", &[Python, Fuse], crash_states),
         scenario("models::integrity", &[Python], integrity_under_load),
@@ -95,6 +96,18 @@ fn mistakes(sandbox: &Sandbox) -> Result<(), Failed> {
 fn never_succeeds(sandbox: &Sandbox) -> Result<(), Failed> {
     sandbox.edit("wallet.toml", r"\[1, 2, 3\], when", "[1000], when")?;
     sandbox.perjury(TEST)?.expect(2, &["no `withdraw` succeeded"])
+}
+
+/// These tokens are no credentials, a slice addresses the object, and a refused connection is no refusal.
+fn misleading_names(sandbox: &Sandbox) -> Result<(), Failed> {
+    let file = fs::read_to_string(sandbox.path("wallet.toml"))?
+        .replace("keep.id", "keep.token")
+        .replace("{{ id }}", "{{ (token|string)[0:] }}")
+        .replace("balance = 0", "balance = 0, secret = 'balance'")
+        .replace("== 409", "== 409 or 'refused' in text");
+    fs::write(sandbox.path("wallet.toml"), file)?;
+    let test = TEST.replace("-t 2s", "-t 5s --nemesis kill --seed 1");
+    sandbox.perjury(&test)?.expect(0, &["for the model wallet"])
 }
 
 /// Replaces the model and the requests.

@@ -138,6 +138,10 @@ pub(super) fn condition(
 
 /// The end of the hint, with the line for the system file.
 pub(super) fn line(example: &Form, ok: Option<&str>, conditions: BTreeSet<String>) -> String {
+    // Only the operations of models are refused, apart from these, and `refused` comes before `ok`.
+    if example.meaning == Meaning::Refused && !["cas", "acquire", "release"].contains(&&*example.f) {
+        return "and the model need not explain it, let `fail` under [client] match it".to_owned();
+    }
     if conditions.is_empty() {
         return "let `ok` under [client] reject it".to_owned();
     }

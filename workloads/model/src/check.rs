@@ -1,16 +1,19 @@
 //! Checks a history against a model.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use minijinja::Value as Data;
+use minijinja::value::ValueKind;
 use perjury_checker::anomaly::{AnomalyKind, Classified};
 use perjury_checker::history::access::is_ok;
-use perjury_checker::words::{capitalize, describe_call, join_with_and, short_value};
-use perjury_checker::{Finding, History, Operation, Options, Outcome, Value, Verdict, linearizability};
+use perjury_checker::words::{capitalize, join_with_and, sanitize};
+use perjury_checker::{Finding, History, Operation, Options, Value, Verdict, linearizability};
 use perjury_workloads::WRONG_MODEL;
 
 use crate::explain::{Explanation, explain};
-use crate::model::{Argument, Model};
+use crate::expression::Expression;
+use crate::model::Model;
 use crate::specification::Specification;
 use crate::values::{self, elements};
 
@@ -84,88 +87,88 @@ impl Model {
         found
     }
 
-    /// Why the results of an operation cannot be compared with the model's, if none of them has the right shape.
+    /// Why the results of an operation cannot be compared with the model's.
     fn wrong_shape(&self, history: &History, explanation: &Explanation) -> Option<String> {
         let (call, expected) = explanation.expected.as_ref()?;
-        let definition = &self.operations[call.operation];
+        let (definition, witness) = (&self.operations[call.operation], &explanation.witness);
         let calls = history
             .operations
             .iter()
             .filter(|one| is_ok(one) && self.index_of(&one.f) == Some(call.operation));
-        let shape = |value: &Value| match value {
-            Value::Nil => None,
-            Value::Text(text) if text.is_empty() => None,
-            Value::List(all) if all.is_empty() => None,
-            _ => Some((matches!(value, Value::List(_)), values::fields(value).is_some())),
-        };
-        expected.iter().enumerate().find_map(|(index, expected)| {
-            let (is_list, is_table) = shape(&values::to_history(expected))?;
-            let is_table = is_table || expected.kind() == minijinja::value::ValueKind::Map;
-            let parts = calls.clone().map(|one| definition.checked_parts(&one.completion.value).swap_remove(index));
-            let mut parts = parts.filter_map(|part| Some((shape(&part)?, part))).peekable();
-            let example = short_value(&parts.peek()?.1);
-            parts.all(|(other, _)| other.0 != is_list || other.1 && !is_table).then(|| {
-                format!(
-                    "`{}` returns values such as {example}, which cannot be compared with {} from {}; select a field with `returns.NAME`",
-                    definition.name,
-                    values::show(expected),
-                    self.cite(&definition.returns[index].1)
-                )
-            })
+        let results = calls.map(|one| &one.completion.value);
+        let culprit = witness
+            .operations
+            .iter()
+            .find(|one| Some(one.id) == witness.culprit)?;
+        let found = definition.checked_parts(&culprit.completion.value);
+        let mut wrong = (0..expected.len()).filter(|at| !values::matches(&expected[*at], &found[*at]));
+        wrong.find_map(|at| {
+            let ((field, expression), expected) = (&definition.returns[at], &expected[at]);
+            let mut parts = results
+                .clone()
+                .map(|result| definition.checked_parts(result).swap_remove(at));
+            let mut tables = results.clone().filter_map(values::fields).peekable();
+            let has_tables = tables.peek().is_some();
+            let why = match field {
+                Some(field) if has_tables && tables.all(|table| values::field(&table, field).is_none()) => {
+                    format!("no result has the field {}", sanitize(field, 40))
+                }
+                _ if found[at] == Value::Nil => {
+                    let may_be_zero = !expected.is_true()
+                        && !self.initial.iter().any(Data::is_none)
+                        && !parts.any(|part| values::matches(expected, &part));
+                    may_be_zero.then(|| {
+                        "if null means that, add a default to the result, such as `or 0`".to_owned()
+                    })?
+                }
+                _ if self.sorts(expression) && is_permutation(expected, &found[at]) => {
+                    "they differ only in their order; sort both in the same way".to_owned()
+                }
+                _ => has_other_shape(expected, parts)
+                    .then(|| "select a field with `returns.NAME`".to_owned())?,
+            };
+            Some(format!(
+                "`{}` returns values such as {}, which cannot be compared with {} from {}: {why}",
+                definition.name,
+                values::show(&values::from_history(&culprit.completion.value)),
+                values::show(expected),
+                self.cite(expression)
+            ))
         })
     }
 
-    /// Fills in the arguments that a recorder left out because an earlier call has them, such as the seats of a cancelled booking.
-    ///
-    /// # Errors
-    /// If the other arguments of a call that may matter do not identify that call.
-    pub fn complete_arguments(&self, history: &mut History) -> Result<(), String> {
-        for (index, definition) in self.operations.iter().enumerate() {
-            let Some(source) = definition.source else { continue };
-            let mut sources = BTreeMap::<_, Vec<_>>::new();
-            for one in history
-                .operations
-                .iter()
-                .filter(|one| is_ok(one) && self.index_of(&one.f) == Some(source))
-            {
-                sources
-                    .entry(one.key.clone())
-                    .or_default()
-                    .push(self.operations[source].as_source(one));
-            }
-            for operation in &mut history.operations {
-                let mut arguments = definition.arguments.iter().zip(elements(&operation.argument));
-                let lacks_one = arguments.any(|((_, argument), value)| {
-                    matches!((argument, value), (Argument::Computed(_), Value::Nil))
-                });
-                let matters =
-                    operation.completion.outcome != Outcome::Fail || operation.precondition_failed();
-                let Some(given) = self
-                    .invocation_of(operation)
-                    .filter(|call| call.operation == index && lacks_one && matters)
-                else {
-                    continue;
-                };
-                let calls = sources.get(&operation.key).into_iter().flatten();
-                let calls = calls.filter_map(|source| {
-                    self.invoke(index, Some(source), 0, |at, _| given.arguments[at].clone())
-                        .ok()
-                });
-                let mut fitting = BTreeSet::from_iter(calls.filter(|call| {
-                    call.arguments
-                        .iter()
-                        .zip(&given.arguments)
-                        .all(|(computed, given)| given.is_none() || computed == given)
-                }));
-                let (Some(call), true) = (fitting.pop_first(), fitting.is_empty()) else {
-                    let (call, source) = (describe_call(operation, 60), &self.operations[source].name);
-                    return Err(format!(
-                        "`{call}` lacks an argument, and does not match exactly one successful `{source}`"
-                    ));
-                };
-                operation.argument = Value::List(call.arguments.iter().map(values::to_history).collect());
-            }
-        }
-        Ok(())
+    /// Whether a result, or a variable in it, is sorted without a key, which makes it a set.
+    fn sorts(&self, result: &Expression) -> bool {
+        let changes = self.operations.iter().flat_map(|one| &one.then);
+        let changes = changes.filter(|(variable, _)| result.paths.contains(&self.variables[*variable]));
+        changes
+            .map(|(_, change)| change)
+            .chain([result])
+            .any(|one| one.source.replace(' ', "").ends_with("|sort"))
     }
+}
+
+fn is_permutation(expected: &Data, result: &Value) -> bool {
+    let mut left = Vec::from_iter(elements(result));
+    let take = |item: Data| {
+        left.iter()
+            .position(|one| values::matches(&item, one))
+            .map(|at| left.swap_remove(at))
+            .is_some()
+    };
+    expected.kind() == ValueKind::Seq && values::items(expected).all(take) && left.is_empty()
+}
+
+/// Whether all results that are not empty are of another kind: a scalar, a list or a table.
+fn has_other_shape(expected: &Data, results: impl Iterator<Item = Value>) -> bool {
+    let empty = [Value::Nil, "".into(), Value::List([].into())];
+    let mut results = results.filter(|result| !empty.contains(result)).peekable();
+    results.peek().is_some()
+        && results.all(|result| match (expected.kind(), &result) {
+            (ValueKind::None, _) | (ValueKind::Map, Value::List(_)) => false,
+            (ValueKind::Seq, Value::List(_)) => {
+                values::fields(&result).is_some() && values::fields(&values::to_history(expected)).is_none()
+            }
+            (kind, _) => matches!(kind, ValueKind::Seq | ValueKind::Map) || matches!(result, Value::List(_)),
+        })
 }

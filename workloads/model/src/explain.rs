@@ -326,7 +326,15 @@ impl Object<'_> {
             (omitted > 0)
                 .then(|| format!("The first {omitted} operations of the counterexample are not listed.")),
         );
-        story.extend(describe_operations(&operations[omitted..]));
+        let lines = describe_operations(&operations[omitted..])
+            .into_iter()
+            .zip(&shown[omitted..]);
+        story.extend(lines.map(|(line, one)| match line.strip_suffix("acknowledged.") {
+            Some(start) if !self.definition(one).returns.is_empty() => {
+                format!("{start}it {}.", self.definition(one).describe_outcome(one))
+            }
+            _ => line,
+        }));
         let condition = definition
             .when
             .iter()
@@ -336,13 +344,8 @@ impl Object<'_> {
             .iter()
             .filter(|_| is_ok(last))
             .map(|(_, part)| format!("returns {}", model.cite(part)));
-        let rules =
-            Some(join_with_and(&Vec::from_iter(condition.chain(results)))).filter(|rules| !rules.is_empty());
-        story.push(format!(
-            "In the model, {} {}.",
-            definition.name,
-            rules.as_deref().unwrap_or("is never refused")
-        ));
+        let rules = join_with_and(&Vec::from_iter(condition.chain(results)));
+        story.extend((!rules.is_empty()).then(|| format!("In the model, {} {rules}.", definition.name)));
         story.push(match only_result {
             Some(result) => format!("Process {} had to get {result}.", last.process),
             None => {

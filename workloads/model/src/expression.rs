@@ -1,18 +1,23 @@
 //! The expressions of a model. Unlike those for responses, they cannot compute with an undefined value, and their cost is limited.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 use minijinja::value::ValueKind;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
+
+use crate::numbers::number;
+use crate::operators::{self, entries, invalid};
+use crate::rewrite::rewrite;
+use crate::tokens::{tokenize, without_slices};
 
 /// About one for each instruction, element and 64 bytes.
 const FUEL: u64 = 200_000;
 /// The limits of a value: its elements at all levels, and its depth.
 const MAX_ELEMENTS: usize = 100_000;
 const MAX_DEPTH: usize = 32;
-/// Fractions are rounded to nine places, so that a sum does not depend on its order.
-const SCALE: f64 = 1e9;
+/// The compiler recurses for each operator.
+const MAX_TOKENS: usize = 500;
 
 const FUNCTIONS: [&str; 2] = ["range", "dict"];
 
@@ -20,47 +25,9 @@ static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
     environment.set_fuel(Some(FUEL));
-    environment.add_filter("put", put);
-    environment.add_filter("without", without);
-    environment.add_filter("merge", merge);
+    operators::install(&mut environment);
     environment
 });
-
-fn invalid(message: String) -> Error {
-    Error::new(ErrorKind::InvalidOperation, message)
-}
-
-/// A history does not distinguish an empty table from an empty list.
-fn entries(table: &Value) -> Result<BTreeMap<Value, Value>, Error> {
-    if table.kind() != ValueKind::Map && table.len() != Some(0) {
-        return Err(invalid(format!("expected a table, found a {}", table.kind())));
-    }
-    table
-        .try_iter()?
-        .map(|key| Ok((key.clone(), table.get_item(&key)?)))
-        .collect()
-}
-
-fn put(table: &Value, key: Value, value: Value) -> Result<Value, Error> {
-    let mut entries = entries(table)?;
-    entries.insert(key, value);
-    Ok(Value::from_pairs(entries))
-}
-
-fn merge(table: &Value, other: &Value) -> Result<Value, Error> {
-    let mut all = entries(table)?;
-    all.extend(entries(other)?);
-    Ok(Value::from_pairs(all))
-}
-
-fn without(collection: &Value, item: &Value) -> Result<Value, Error> {
-    if matches!(collection.kind(), ValueKind::Seq | ValueKind::Iterable) {
-        return Ok(Vec::from_iter(collection.try_iter()?.filter(|other| other != item)).into());
-    }
-    let mut entries = entries(collection)?;
-    entries.remove(item);
-    Ok(Value::from_pairs(entries))
-}
 
 /// Evaluates the lazy parts of a value, so that equal states have equal hashes.
 fn materialize(value: Value, depth: usize, room: &mut usize) -> Result<Value, Error> {
@@ -95,14 +62,6 @@ fn materialize(value: Value, depth: usize, room: &mut usize) -> Result<Value, Er
     })
 }
 
-/// A rounded fraction, or an integer if it is whole.
-pub(crate) fn number(fraction: f64) -> Value {
-    match (fraction * SCALE).round() / SCALE {
-        whole if whole.fract() == 0.0 && whole.abs() < 9e15 => Value::from(whole as i64),
-        rounded => Value::from(rounded),
-    }
-}
-
 pub(crate) fn describe_error(error: &Error) -> String {
     match error.detail() {
         _ if error.kind() == ErrorKind::OutOfFuel => format!("it takes more than {FUEL} steps"),
@@ -116,22 +75,31 @@ pub(crate) fn describe_error(error: &Error) -> String {
 pub(crate) struct Expression {
     pub source: String,
     pub line: usize,
+    /// The variables that it uses, each with its attributes: `book.result`.
+    pub paths: BTreeSet<String>,
     compiled: Arc<minijinja::Expression<'static, 'static>>,
 }
 
 impl Expression {
     pub fn parse(source: &str, line: usize) -> Result<Self, Error> {
+        if tokenize(source).len() > MAX_TOKENS {
+            return Err(invalid(format!("it has more than {MAX_TOKENS} tokens")));
+        }
+        let mut paths = BTreeSet::new();
+        for text in [source, &without_slices(source)] {
+            paths.extend(
+                ENVIRONMENT
+                    .compile_expression_owned(text.to_owned())?
+                    .undeclared_variables(true),
+            );
+        }
+        paths.retain(|path| !FUNCTIONS.contains(&path.as_str()));
         Ok(Expression {
-            compiled: Arc::new(ENVIRONMENT.compile_expression_owned(source.to_owned())?),
+            paths,
+            compiled: Arc::new(ENVIRONMENT.compile_expression_owned(rewrite(source))?),
             source: source.to_owned(),
             line,
         })
-    }
-
-    /// The variables that it uses, each with its attributes: `book.result`.
-    pub fn paths(&self) -> BTreeSet<String> {
-        let paths = self.compiled.undeclared_variables(true).into_iter();
-        paths.filter(|path| !FUNCTIONS.contains(&path.as_str())).collect()
     }
 
     pub fn evaluate(&self, context: &Value) -> Result<Value, Error> {

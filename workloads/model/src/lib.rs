@@ -17,10 +17,15 @@ mod check;
 mod explain;
 mod expression;
 mod model;
+mod numbers;
 mod objects;
 mod opening;
+mod operators;
 mod parse;
+mod recorded;
+mod rewrite;
 mod specification;
+pub mod tokens;
 mod values;
 mod workload;
 

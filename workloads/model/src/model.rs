@@ -1,13 +1,14 @@
 //! A parsed model, and what it says about one call in one state.
 
 use minijinja::Value as Data;
-use perjury_checker::formats::{OwnOperation, parse_function};
+use perjury_checker::formats::parse_function;
 use perjury_checker::history::ACKNOWLEDGED;
 use perjury_checker::words::{join_with_and, sanitize};
 use perjury_checker::{Function, Operation, Outcome, Value};
 use serde_json::Value as Json;
 
 use crate::expression::{Expression, describe_error};
+use crate::numbers;
 use crate::values::{self, show};
 
 /// The operation that creates an object, unless the model has one of this name.
@@ -168,6 +169,13 @@ impl Definition {
                 {
                     Data::from(&**text)
                 }
+                Value::Text(text)
+                    if !choices.is_empty()
+                        && choices.iter().all(Data::is_number)
+                        && let Some(number) = numbers::parse(text) =>
+                {
+                    number
+                }
                 _ => {
                     let choice = choices.iter().find(|one| values::to_history(one) == *value);
                     choice.cloned().unwrap_or_else(|| values::from_history(value))
@@ -197,12 +205,7 @@ impl Definition {
             let Some((field, fields)) = field.as_ref().zip(values::fields(result)) else {
                 return result.clone();
             };
-            let similar = fields
-                .into_iter()
-                .filter(|(name, _)| name.eq_ignore_ascii_case(field));
-            similar
-                .min_by_key(|(name, _)| name != field)
-                .map_or("".into(), |(_, value)| value.clone())
+            values::field(&fields, field).map_or("".into(), Value::clone)
         };
         self.returns.iter().map(part).collect()
     }
@@ -244,24 +247,30 @@ impl Model {
         self.operations.iter().find(|one| one.name == name)
     }
 
-    /// What the reader of a recorded history has to know.
-    pub fn signatures(&self) -> Vec<OwnOperation> {
-        let signature = |one: &Definition| OwnOperation {
-            name: one.name.clone(),
-            arguments: one.argument_names().map(str::to_owned).collect(),
-            optional: one
-                .computed_arguments()
-                .filter(|_| one.has_source())
-                .map(str::to_owned)
-                .collect(),
-            has_result: one.has_result(),
-            result_fields: one
-                .returns
+    /// The arguments of one call of an operation, unless they need an earlier call.
+    pub fn example_arguments(&self, name: &str) -> Option<Data> {
+        let index = self
+            .operations
+            .iter()
+            .position(|one| one.name == name && one.has_values())?;
+        let call = self
+            .invoke(index, None, 1, |_, choices| choices[0].clone())
+            .ok()?;
+        Some(Data::from_pairs(
+            self.operations[index].argument_names().zip(call.arguments),
+        ))
+    }
+
+    /// Whether an object can come to refuse updates for good: nothing unconditional changes what they change.
+    pub(crate) fn can_run_out(&self) -> bool {
+        let changed = |has_condition| {
+            let updates = self
+                .operations
                 .iter()
-                .filter_map(|(field, _)| field.clone())
-                .collect(),
+                .filter(move |one| one.has_condition() == has_condition);
+            updates.flat_map(|one| &one.then).map(|(variable, _)| variable)
         };
-        self.operations.iter().map(signature).collect()
+        changed(true).any(|variable| changed(false).all(|other| other != variable))
     }
 
     /// The readers of files replace some names, such as `get` with `read`.
@@ -271,11 +280,19 @@ impl Model {
         exact.or_else(|| all.position(|one| parse_function(&one.name.as_str().into()) == *f))
     }
 
-    /// `None` if the model has no such operation, or not with that many arguments.
+    /// `None` if the model has no such operation, or not with such arguments.
     pub(crate) fn invocation_of(&self, recorded: &Operation) -> Option<Invocation> {
         let operation = self.index_of(&recorded.f)?;
         let definition = &self.operations[operation];
-        (definition.arguments.len() == values::elements(&recorded.argument).len()).then(|| Invocation {
+        let given = values::elements(&recorded.argument);
+        let mut pairs = definition.arguments.iter().zip(given);
+        let is_misread = pairs.any(|((_, argument), value)| match (argument, value) {
+            (Argument::Choices(all), Value::List(_)) => {
+                !all.is_empty() && all.iter().all(|one| one.as_object().is_none())
+            }
+            _ => false,
+        });
+        (definition.arguments.len() == given.len() && !is_misread).then(|| Invocation {
             operation,
             arguments: definition.bind(&recorded.argument),
         })

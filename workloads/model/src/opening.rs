@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use perjury_checker::history::access::is_ok;
 use perjury_checker::words::error_suffix;
-use perjury_checker::{Operation, Outcome};
+use perjury_checker::{Operation, Outcome, Value};
 use perjury_workloads::Call;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
@@ -71,7 +71,7 @@ impl Opening {
         }
         let enough = match is_late {
             // The races need what is left of the stock.
-            _ if objects.are_fixed() => objects
+            _ if objects.are_fixed() && objects.model.can_run_out() => objects
                 .model
                 .operations
                 .iter()
@@ -196,9 +196,14 @@ impl Opening {
                 return Ok(None);
             }
             (true, true) => format!(
-                "{}, from {}",
+                "{}, from {}{}",
                 definition.show_result(&step.result()?),
-                model.cite(&definition.returns[0].1)
+                model.cite(&definition.returns[0].1),
+                if operation.completion.value == Value::Nil {
+                    "; if null means that, add a default to the result, such as `or 0`"
+                } else {
+                    ""
+                }
             ),
             (true, false) if is_refused => format!("a success, because {reason}"),
             (false, true) => format!("a refusal, because {reason}"),
@@ -209,7 +214,7 @@ impl Opening {
                 }
                 outcome += &error_suffix(operation);
                 format!(
-                    "a refusal, because {reason}; if this is one, `refused` has to match it, and `fail` must not"
+                    "a refusal, because {reason}; if this is one, `refused` has to name the status, code or text of the last request's response, and `fail` must not"
                 )
             }
             _ => return Ok(None),

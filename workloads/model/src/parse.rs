@@ -8,8 +8,9 @@ use perjury_checker::words::sanitize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::expression::{Expression, describe_error, number};
+use crate::expression::{Expression, describe_error};
 use crate::model::{Argument, Definition, Failure, Model, RESULT, UNIQUE};
+use crate::numbers::number;
 
 const DEFAULT_LIFETIME: usize = 16;
 const MAX_COUNT: usize = 1_000_000;
@@ -122,7 +123,7 @@ impl Entry<'_> {
                 false => self.mistake(format!("is not a valid expression: {}", describe_error(&error))),
             })?;
         match expression
-            .paths()
+            .paths
             .iter()
             .map(|path| root(path))
             .find(|name| !known.contains(name))
@@ -136,7 +137,7 @@ impl Entry<'_> {
     }
 }
 
-fn root(path: &str) -> &str {
+pub(crate) fn root(path: &str) -> &str {
     path.split('.').next().unwrap_or(path)
 }
 
@@ -377,11 +378,11 @@ fn link_sources(model: &mut Model, entries: &[Entry<'_>]) -> Result<()> {
             let Argument::Computed(expression) = argument else {
                 continue;
             };
-            for path in expression.paths() {
-                let is_argument = arguments[..position].iter().any(|(name, _)| name == root(&path));
+            for path in &expression.paths {
+                let is_argument = arguments[..position].iter().any(|(name, _)| name == root(path));
                 let Some(source) = entries
                     .iter()
-                    .position(|other| other.name == root(&path) && !is_argument)
+                    .position(|other| other.name == root(path) && !is_argument)
                 else {
                     continue;
                 };

@@ -89,6 +89,17 @@ impl models::Model for Specification {
                 Some(Action::Accepted(call, result))
             }
             Outcome::Info => Some(Action::Accepted(call, Vec::new())),
+            Outcome::Fail
+                if operation.precondition_failed() && !model.operations[call.operation].has_condition() =>
+            {
+                return Err(Unsupported {
+                    operation: operation.id,
+                    reason: format!(
+                        "`{}` was refused, but has no `when` in the model",
+                        sanitize(f, 40)
+                    ),
+                });
+            }
             Outcome::Fail => operation.precondition_failed().then_some(Action::Refused(call)),
         })
     }

@@ -6,11 +6,9 @@ use perjury_checker::Value;
 use perjury_checker::words::sanitize;
 use serde_json::Value as Json;
 
-use crate::expression::number;
+use crate::numbers;
 
 const MAX_SHOWN_CHARS: usize = 80;
-/// A float holds every decimal number with this many digits.
-const EXACT_DIGITS: usize = 15;
 
 pub(crate) fn elements(value: &Value) -> &[Value] {
     match value {
@@ -19,7 +17,7 @@ pub(crate) fn elements(value: &Value) -> &[Value] {
     }
 }
 
-fn items(data: &Data) -> impl Iterator<Item = Data> {
+pub(crate) fn items(data: &Data) -> impl Iterator<Item = Data> {
     data.try_iter().into_iter().flatten()
 }
 
@@ -55,6 +53,11 @@ pub(crate) fn to_history(data: &Data) -> Value {
         (ValueKind::None, _) => Value::Nil,
         (ValueKind::Bool, _) => Value::Bool(data.is_true()),
         (ValueKind::Number, Some(integer)) => Value::Int(integer),
+        (ValueKind::Number, None) if !data.is_integer() => f64::try_from(data.clone())
+            .unwrap_or_default()
+            .to_string()
+            .as_str()
+            .into(),
         (ValueKind::Seq, _) => Value::List(items(data).map(|item| to_history(&item)).collect()),
         (ValueKind::Map, _) => {
             sorted_pairs(entries(data).map(|(key, value)| [to_history(&key), to_history(&value)]))
@@ -63,22 +66,10 @@ pub(crate) fn to_history(data: &Data) -> Value {
     }
 }
 
-/// The number in a string such as `3` or `10.50`, which is how Redis and SQL return one. `007` is an ID.
-fn parse_number(text: &str) -> Option<Data> {
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
-    let integer = whole
-        .parse::<i64>()
-        .ok()
-        .filter(|integer| integer.to_string() == whole || whole == "-0")?;
-    match fraction.trim_end_matches('0') {
-        _ if fraction.is_empty() || !fraction.bytes().all(|digit| digit.is_ascii_digit()) => None,
-        "" => Some(integer.into()),
-        digits => text
-            .parse::<f64>()
-            .ok()
-            .filter(|_| whole.len() + digits.len() <= EXACT_DIGITS)
-            .map(Data::from),
-    }
+/// The fraction that a history has as this string. `1.10` and `3` can only have been strings.
+fn parse_fraction(text: &str) -> Option<Data> {
+    let fraction = text.parse::<f64>().ok()?;
+    (text.contains('.') && fraction.to_string() == text).then(|| numbers::number(fraction))
 }
 
 /// The entries of a value that was a table.
@@ -92,12 +83,25 @@ pub(crate) fn fields(value: &Value) -> Option<Vec<(&str, &Value)>> {
         .filter(|pairs| !pairs.is_empty() && pairs.is_sorted_by(|a, b| a.0 < b.0))
 }
 
+/// The entry with a name, or else with a similar one: `seatsLeft` for `seats_left`.
+pub(crate) fn field<'v>(fields: &[(&str, &'v Value)], wanted: &str) -> Option<&'v Value> {
+    fn letters(name: &str) -> impl Iterator<Item = char> {
+        name.chars()
+            .filter(|one| one.is_alphanumeric())
+            .map(|one| one.to_ascii_lowercase())
+    }
+    let similar = fields
+        .iter()
+        .filter(|(name, _)| letters(name).eq(letters(wanted)));
+    Some(similar.min_by_key(|(name, _)| *name != wanted)?.1)
+}
+
 pub(crate) fn from_history(value: &Value) -> Data {
     match value {
         Value::Nil => Data::from(()),
         Value::Bool(flag) => Data::from(*flag),
         Value::Int(integer) => Data::from(*integer),
-        Value::Text(text) => parse_number(text).unwrap_or_else(|| Data::from(&**text)),
+        Value::Text(text) => parse_fraction(text).unwrap_or_else(|| Data::from(&**text)),
         Value::List(all) => match fields(value) {
             Some(fields) => Data::from_pairs(
                 fields
@@ -114,16 +118,12 @@ pub(crate) fn matches(expected: &Data, result: &Value) -> bool {
     match (expected.kind(), result) {
         // An empty body, or a field that was omitted.
         (_, Value::Text(text)) if text.is_empty() => !expected.is_true(),
-        (ValueKind::None | ValueKind::Seq | ValueKind::Map, Value::Nil) => !expected.is_true(),
+        (ValueKind::None | ValueKind::String | ValueKind::Seq | ValueKind::Map, Value::Nil) => {
+            !expected.is_true()
+        }
         (ValueKind::Bool, Value::Bool(flag)) => expected.is_true() == *flag,
         (ValueKind::Bool | ValueKind::Number, Value::Int(integer)) => *expected == Data::from(*integer),
-        (ValueKind::Number, Value::Text(text)) => match text.trim().parse::<i128>() {
-            Ok(integer) => *expected == Data::from(integer),
-            Err(_) => text
-                .trim()
-                .parse()
-                .is_ok_and(|fraction| *expected == number(fraction)),
-        },
+        (ValueKind::Number, Value::Text(text)) => numbers::parse(text).as_ref() == Some(expected),
         (ValueKind::String, Value::Text(text)) => expected.as_str() == Some(text),
         (ValueKind::String, Value::Int(integer)) => expected.as_str() == Some(&integer.to_string()),
         (ValueKind::Seq, Value::List(all)) => {

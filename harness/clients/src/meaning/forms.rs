@@ -250,8 +250,10 @@ fn integer(value: &Json) -> Option<i64> {
     value.as_i64().or_else(|| value.as_str()?.parse().ok())
 }
 
-fn is_login(name: &str) -> bool {
-    is_secret_name(name) || name.to_ascii_lowercase().contains("session")
+/// Whether a field has a credential. A session's state, such as `expired`, is none.
+fn is_login(name: &str, text: &str) -> bool {
+    let is_state = text.len() < 16 && text.chars().all(|one| one.is_alphabetic() || "_- ".contains(one));
+    !text.is_empty() && is_secret_name(name) || !is_state && name.to_ascii_lowercase().contains("session")
 }
 
 /// Whether a string is a word in capitals.
@@ -316,7 +318,7 @@ impl Outliner<'_> {
                         break;
                     }
                     path.push(name);
-                    let value = match value.is_string() && *value != "" && is_login(name) {
+                    let value = match value.as_str().is_some_and(|text| is_login(name, text)) {
                         true => REDACTED.into(),
                         false => self.outline(value, path),
                     };
@@ -394,5 +396,14 @@ impl Outliner<'_> {
             return VARIES.into();
         }
         self.values.entry(path).or_default().keep(value, limit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_state_of_a_session_is_no_credential() {
+        assert!(!super::is_login("session_state", "expired"));
+        assert!(super::is_login("session", "a81f") && super::is_login("token", "abcd"));
     }
 }

@@ -244,7 +244,9 @@ static TABLE: [Row; 18] = [
 pub(super) fn decide(rules: &Rules<'_>, exchange: &Exchange) -> Decision {
     let (rule, outcome) = match exchange {
         // SQL reports a violated constraint like this, beginning with its code.
-        Exchange::NotDone(why) if rules.refused.is_some() && rules.refuses(&error_with_code(why)) => {
+        Exchange::NotDone(why)
+            if rules.refused.is_some() && server_error(why).is_some_and(|error| rules.refuses(&error)) =>
+        {
             ("refusal", precondition())
         }
         Exchange::NotDone(why) => (NOT_SENT, Outcome::Failed(why.clone())),
@@ -510,9 +512,14 @@ fn unforeseen_error() -> Reply {
     Reply::of_error("?".to_owned(), "?".to_owned())
 }
 
-fn error_with_code(text: &str) -> Reply {
+/// An error that begins with a code, such as `23514` or `NodeExists`. A client's own errors have none.
+fn server_error(text: &str) -> Option<Reply> {
     let code = text.split([' ', ':']).next().unwrap_or_default();
-    Reply::of_error(code.to_owned(), text.to_owned())
+    let marks = code
+        .chars()
+        .filter(|one| one.is_ascii_uppercase() || one.is_ascii_digit());
+    (marks.count() > 1 && code.chars().all(char::is_alphanumeric))
+        .then(|| Reply::of_error(code.to_owned(), text.to_owned()))
 }
 
 /// An error with the same flags, but with another status, code and text.

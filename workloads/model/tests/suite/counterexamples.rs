@@ -140,6 +140,11 @@ fn an_expression_that_fails_is_no_violation() {
     for expression in [
         "1 // (n - 5)",
         "x + [n][3]",
+        "x >= [n]",
+        "[n].length",
+        "{'a': n}.b",
+        "'1' + '2'",
+        "range(99999)|map('string')|map('list')|sort",
         "n|no_such_filter",
         "range(99999)|list * 999",
         "'a' * 99999999",
@@ -152,4 +157,98 @@ fn an_expression_that_fails_is_no_violation() {
             "unknown: The model has an error at m.toml:3",
         );
     }
+}
+
+#[test]
+fn values_keep_their_types() {
+    for (state, then, arguments, result, verdict) in [
+        ("10000000", "x - n", "0.1 0.2 9999999.6", "0.1", "valid"),
+        ("0", "x + n if x + n <= 0.3 else x", "0.1 0.2", "0.3", "valid"),
+        (
+            "1",
+            "[x, n]|min",
+            "0.30000000000000004 1e-05 0.50",
+            "0.00001",
+            "valid",
+        ),
+        ("0", "x + n * 2", "'10'", "20", "valid"),
+        ("''", "x ~ n", "'1.0' '2.50'", "'1.02.50'", "valid"),
+        ("''", "n", "'1.1' '1.10'", "'1.1'", "invalid"),
+        ("''", "n", "'0'", "''", "invalid"),
+        ("''", "x", "1", "null", "valid"),
+        ("0", "x", "1", "null", "unknown"),
+        ("0", "n", "1", "null", "invalid"),
+        ("''", "x", "1", "{'value':''}", "unknown"),
+        ("{ 1 = 5 }", "x|put(n, x[n] + 1)", "1 '1'", "{'1':7}", "valid"),
+        ("[]", "(x + [n])|sort", "1 2", "[2,1]", "unknown"),
+        ("[]", "x + [n]", "1 2", "[2,1]", "invalid"),
+    ] {
+        let model = model(&format!(
+            "state.x = {state}\nstep = {{ args = ['n'], then.x = '{then}' }}\nread.returns = 'x'"
+        ));
+        let steps = arguments.split(' ').map(|n| format!("'op':'step','args':[{n}]"));
+        let records = Vec::from_iter(steps.chain([format!("'op':'read','args':[],'output':{result}")]));
+        let found = check(
+            &model,
+            &[],
+            &sequence(&Vec::from_iter(records.iter().map(String::as_str))),
+        );
+        assert!(found.starts_with(verdict), "{then}: {found}");
+    }
+}
+
+#[test]
+fn only_a_certain_refusal_or_success_has_to_be_explained() {
+    let wallet = wallet::parse(wallet::FILE);
+    for (marks, last, verdict) in [
+        ("refused:ok=false", "'withdraw','n':1,'ok':false", "invalid"),
+        (
+            "refused:ok=false info:rc=2",
+            "'withdraw','n':1,'ok':false,'rc':2",
+            "valid",
+        ),
+        (
+            "refused:ok=false fail:error=busy",
+            "'withdraw','n':1,'ok':false,'error':'busy'",
+            "valid",
+        ),
+        ("refused:error", "'withdraw','n':1,'error':'timeout'", "valid"),
+        ("refused:ok=false", "'balance','output':1", "valid"),
+        ("", "'balance','result':'timeout'", "error: line 3"),
+        ("", "'withdraw','n':2", "error: line 3"),
+        ("withdraw.ok:ok=\"\"", "'withdraw','n':2", "invalid"),
+        ("", "'withdraw','input':{'amount':1},'ok':true", "unknown"),
+    ] {
+        let file = sequence(&[
+            "'op':'deposit','n':2,'ok':true",
+            "'op':'withdraw','n':1,'ok':true",
+            &format!("'op':{last}"),
+        ]);
+        let found = check(&wallet, &Vec::from_iter(marks.split_whitespace()), &file);
+        assert!(found.starts_with(verdict), "{last}: {found}");
+    }
+}
+
+#[test]
+fn fields_are_found_by_their_names() {
+    let map = model(
+        "state.m = {}\nput = { args = ['key', 'value'], then.m = 'm|put(key, value)' }\nsize.returns.key_count = 'm|length'",
+    );
+    for (result, verdict) in [
+        ("'keyCount':1", "valid"),
+        ("'keyCount':2", "invalid"),
+        ("'keys':1", "unknown"),
+    ] {
+        let size = format!("'op':'size','key':'','output':{{{result}}}");
+        expect(
+            check(&map, &[], &sequence(&["'op':'put','key':'a','value':1", &size])),
+            verdict,
+        );
+    }
+    let versioned = wallet::parse(include_str!("../../../../examples/models/versioned.toml"));
+    let file = sequence(&["'op':'put','value':'a'", "'op':'get','value':'a','version':1"]);
+    expect(
+        check(&versioned, &[], &file),
+        "error: line 1: this put lacks the argument version",
+    );
 }

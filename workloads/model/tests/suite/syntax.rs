@@ -8,6 +8,7 @@ use rand_chacha::ChaCha8Rng;
 fn a_mistake_is_reported_with_its_line() {
     for (operation, message) in [
         ("{ when = 'y > 0' }", "unknown variable y"),
+        ("{ when = 'y[1:]' }", "unknown variable y"),
         ("{ when = 'x >' }", "not a valid expression"),
         ("{ when = '{{ x }}' }", "without {{ }}"),
         ("{ then.y = '1' }", "not in `state`"),

@@ -21,6 +21,9 @@ pub(super) struct Audit {
     /// By function and kind of event: the number of records, and their unused fields.
     classes: BTreeMap<(Function, bool), (u64, BTreeMap<usize, Samples>)>,
     unused: BTreeSet<usize>,
+    refusable: BTreeSet<Function>,
+    /// By function: a field that says that it succeeded, and the first line of a success without one.
+    evidence: BTreeMap<Function, (Option<usize>, Option<u64>)>,
     doubt: Option<Doubt>,
 }
 
@@ -31,7 +34,36 @@ impl Audit {
         Signal::Info
     }
 
+    /// Asks about an outcome that is missing, although other successes state theirs.
+    fn require_evidence(&mut self, record: &OwnRecord, f: &Function) {
+        let (field, line) = self.evidence.entry(f.clone()).or_default();
+        (*field, *line) = (
+            field.or(record.evidence),
+            line.or(record.evidence.is_none().then_some(record.line)),
+        );
+        if let (Some(path), Some(line), None) = (field.map(|at| &record.paths.all[at]), *line, &self.doubt)
+            && !record.is_absence_marked_ok(path)
+        {
+            let problem = format!(
+                "this {f} has no {}, unlike other successful ones",
+                quote(&path.text)
+            );
+            self.ask(or_outcomes(
+                Doubt::new(line, problem),
+                f.name(),
+                record.can_be_refused(),
+                &path.text,
+                "\"\"",
+            ));
+        }
+    }
+
     pub fn add(&mut self, record: &OwnRecord, f: &Function, is_invocation: bool) {
+        self.refusable.extend(record.can_be_refused().then(|| f.clone()));
+        if !is_invocation {
+            self.require_evidence(record, f);
+        }
+
         let (records, fields) = self.classes.entry((f.clone(), is_invocation)).or_default();
         *records += 1;
         for ((number, datum), path) in record.rest() {
@@ -93,12 +125,14 @@ impl Audit {
             if !is_result {
                 doubt = doubt.or_field("it names the object", "key", &path.text);
             }
-            Some(or_outcomes(doubt, f.name(), &path.text, value).or_mark(
-                "none of its values matters",
-                &format!("{f}.ok"),
-                &path.text,
-                "*",
-            ))
+            Some(
+                or_outcomes(doubt, f.name(), self.refusable.contains(f), &path.text, value).or_mark(
+                    "none of its values matters",
+                    &format!("{f}.ok"),
+                    &path.text,
+                    "*",
+                ),
+            )
         });
         self.doubt.or(found)
     }

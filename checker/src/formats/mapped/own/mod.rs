@@ -22,6 +22,9 @@ use crate::history::{ACKNOWLEDGED, Function, Key, Outcome, PRECONDITION_FAILED, 
 use audit::Audit;
 use record::OwnRecord;
 
+/// A list in such a field has the arguments, even if there is only one.
+const ARGUMENT_LISTS: [&str; 3] = ["args", "arguments", "params"];
+
 /// What a record says of its operation. Its row has only the position of this, so that no convention of a reader applies.
 #[derive(Clone)]
 struct Content {
@@ -64,7 +67,7 @@ pub(super) fn read(
             .collect(),
         reader: Reader::new(classifier.layout, options),
         classifier,
-        values: Values::default(),
+        values: Values::with_normal_fractions(),
         contents: Vec::new(),
         invoked: FxHashMap::default(),
         audit: Audit::default(),
@@ -156,7 +159,11 @@ impl Pass<'_> {
         };
         let mut record = OwnRecord::new(paths, cells, layout, line);
         let kind = self.classifier.type_path.map(|path| record.take_path(path));
-        let process = record.take(Role::Process).unwrap_or(Datum::Nil);
+        let process = record.find(Role::Process);
+        let (process_path, process) = (
+            process.map(|cell| cell.0),
+            process.map_or(Datum::Nil, |cell| cell.1),
+        );
         let invocation = self
             .invoked
             .remove(&*spelling(process))
@@ -186,8 +193,11 @@ impl Pass<'_> {
             )
         })?;
         let operation = self.operations.get(&f).copied();
-        (record.f, record.name) = (Some(&f), operation.map_or(f.name(), |one| &one.name));
-        let arguments = record.take_arguments(operation.map_or(&[], |one| &one.arguments));
+        (record.f, record.operation) = (Some(&f), operation);
+        let arguments = record.take_arguments(self.has_lists);
+        if let Some(path) = process_path {
+            record.take_path(path);
+        }
         record.take_key(&mut row);
         for role in [Role::Node, Role::Index, Role::Time, Role::Start]
             .into_iter()
@@ -262,12 +272,14 @@ impl Pass<'_> {
         let whole = record.find(Role::Value);
         let input = record.value(&mut self.values, whole.map(|cell| cell.1))?;
         let (key, value) = record.split_key(&input)?;
-        let has_arguments = operation.is_none() || !named.is_empty();
+        let is_list = self.has_lists
+            || whole.is_some_and(|cell| ARGUMENT_LISTS.contains(&&*record.paths.all[cell.0].word));
+        let has_arguments = operation.is_none() || !named.is_empty() || input == Value::List([].into());
         whole
             .filter(|_| has_arguments && !has_names || key.is_some())
             .into_iter()
             .for_each(|cell| _ = record.take_path(cell.0));
-        let f = Function::Other(record.name.into());
+        let f = Function::Other(record.name().into());
         let arguments = match (operation, elements(&value)) {
             (None, _) => value,
             (_, [_, Value::Nil]) if named.is_empty() && is_invocation => {
@@ -279,9 +291,7 @@ impl Pass<'_> {
             }
             _ if named.is_empty() => Value::Nil,
             (_, all)
-                if !has_names
-                    && all.len() == named.len()
-                    && (self.has_lists || all.len() > 1 && !is_map(whole)) =>
+                if !has_names && all.len() == named.len() && (is_list || all.len() > 1) && !is_map(whole) =>
             {
                 value
             }
@@ -303,7 +313,7 @@ impl Pass<'_> {
                             return Err(FormatError::new(
                                 line,
                                 format!("this {f} lacks the argument {name}"),
-                                "give the argument the name of its field",
+                                "give the argument the name of its field, and record zero values too",
                             ));
                         }
                     });
@@ -337,21 +347,30 @@ impl Pass<'_> {
             record.take_path(path);
         }
         let Some(operation) = operation.filter(|one| one.has_result && signal == Signal::Ok) else {
-            return Ok(Some(if signal == Signal::Absent {
-                Value::Nil
-            } else {
-                ACKNOWLEDGED.into()
-            }));
+            // An empty string matches every empty value.
+            return Ok(Some(
+                if signal == Signal::Absent {
+                    ""
+                } else {
+                    ACKNOWLEDGED
+                }
+                .into(),
+            ));
         };
         // In a whole operation, the value is the result only if it is no argument.
         let own = own.filter(|cell| {
             self.classifier.layout == Layout::Events
                 || operation.arguments.is_empty() && !record.wraps_call(cell.0)
+                || !cell.1.is_nested() && record.paths.all[cell.0].text == "value"
         });
         let output = record
             .find(Role::Output)
             .filter(|cell| !cell.1.is_nil() || own.is_none());
-        if !operation.result_fields.is_empty() && !output.or(own).is_some_and(|cell| cell.1.is_nested()) {
+        if !operation.result_fields.is_empty()
+            && !output
+                .or(own)
+                .is_some_and(|cell| self.has_lists || record.may_hold_result_fields(cell))
+        {
             // A flat record has the fields of the result beside the others.
             let mut pairs = Vec::new();
             for name in &operation.result_fields {
@@ -366,9 +385,14 @@ impl Pass<'_> {
             return Ok((!pairs.is_empty()).then(|| pairs.into()));
         }
         let Some((path, _)) = output.or(own) else {
-            return Ok(None);
+            return Ok((!operation.checks_result).then_some(Value::Nil));
         };
         let datum = record.take_path(path);
+        if !self.has_lists
+            && let Err(doubt) = record.confirm_result(path, datum)
+        {
+            self.audit.ask(doubt);
+        }
         let result = record.value(&mut self.values, Some(datum))?;
         Ok(Some(if output.is_some() {
             result

@@ -7,6 +7,7 @@ use crate::formats::FormatError;
 use crate::formats::fields::{Layout, Role, Row};
 use crate::formats::maps::syntax_error;
 use crate::formats::marks::{Meaning, Signal, is_zero};
+use crate::formats::options::OwnOperation;
 use crate::formats::scan::Datum;
 use crate::formats::values::{Values, elements, quote, spelling};
 use crate::history::{Function, PRECONDITION_FAILED, Value};
@@ -14,8 +15,9 @@ use crate::history::{Function, PRECONDITION_FAILED, Value};
 pub(super) struct OwnRecord<'r> {
     pub paths: &'r Paths<'r>,
     pub f: Option<&'r Function>,
-    /// The model's name for the function.
-    pub name: &'r str,
+    pub operation: Option<&'r OwnOperation>,
+    /// A field that says that the operation succeeded.
+    pub evidence: Option<usize>,
     pub line: u64,
     cells: &'r [Cell<'r>],
     layout: Layout,
@@ -26,9 +28,12 @@ pub(super) struct OwnRecord<'r> {
 }
 
 /// Offers each outcome for the value of a field.
-pub(super) fn or_outcomes(doubt: Doubt, f: &str, path: &str, value: &str) -> Doubt {
+pub(super) fn or_outcomes(doubt: Doubt, f: &str, can_be_refused: bool, path: &str, value: &str) -> Doubt {
     let outcomes = [
-        ("the model has to explain this refusal", "refused"),
+        match can_be_refused {
+            true => ("the model has to explain this refusal", "refused"),
+            false => ("it found nothing", "absent"),
+        },
         ("it had no effect, which is legal in any state", "fail"),
         ("the outcome is unknown", "info"),
         ("it succeeded", "ok"),
@@ -43,7 +48,8 @@ impl<'r> OwnRecord<'r> {
         let mut record = OwnRecord {
             paths,
             f: None,
-            name: "",
+            operation: None,
+            evidence: None,
             line,
             cells,
             layout,
@@ -52,6 +58,16 @@ impl<'r> OwnRecord<'r> {
         };
         record.take(Role::Mark);
         record
+    }
+
+    /// The model's name for the function.
+    pub fn name(&self) -> &'r str {
+        self.operation
+            .map_or(self.f.map_or("", Function::name), |one| &one.name)
+    }
+
+    pub fn can_be_refused(&self) -> bool {
+        self.operation.is_none_or(|one| one.has_condition)
     }
 
     fn role(&self, path: &Path) -> Option<Role> {
@@ -112,7 +128,17 @@ impl<'r> OwnRecord<'r> {
 
     pub fn take_key(&mut self, row: &mut Row<'r>) {
         while let Some((path, datum)) = self.find(Role::Key) {
+            let field = &self.paths.all[path];
+            let mut arguments = self
+                .paths
+                .options
+                .own_operations
+                .iter()
+                .flat_map(|one| &one.arguments);
             match row.has(Role::Key) {
+                // A model of all keys has the key as an argument of some operations.
+                _ if self.given(field).is_none()
+                    && arguments.any(|name| name.eq_ignore_ascii_case(&field.name)) => {}
                 false => row.put(Role::Key, 0, datum),
                 true if self.given(&self.paths.all[path]).is_some() => row.add_key_part(path as u32, datum),
                 true => return,
@@ -140,13 +166,58 @@ impl<'r> OwnRecord<'r> {
     pub fn take_named(&mut self, name: &str) -> Option<Datum<'r>> {
         let (cell, _) = self
             .rest()
-            .find(|(_, path)| path.name.eq_ignore_ascii_case(name))?;
+            .find(|(_, path)| path.word == names::normalize(name))?;
         Some(self.take_path(cell.0))
     }
 
-    /// The field with the name of each argument.
-    pub fn take_arguments(&mut self, arguments: &[String]) -> Vec<Option<Datum<'r>>> {
-        let whole = self.find(Role::Value);
+    fn is_result_field(&self, path: &Path) -> bool {
+        let mut fields = self.operation.iter().flat_map(|one| &one.result_fields);
+        fields.any(|name| names::normalize(name) == path.word)
+    }
+
+    /// Whether a value is a map of the result's fields, and not one of them.
+    pub fn may_hold_result_fields(&self, (map, datum): Cell) -> bool {
+        let is_inner_field = |(_, path): (Cell, &Path)| path.parent == map && self.is_result_field(path);
+        datum.is_nested() && (!self.is_result_field(&self.paths.all[map]) || self.rest().any(is_inner_field))
+    }
+
+    /// Asks about a result that may report a timeout, and about an ID that may report a refusal.
+    pub fn confirm_result(&mut self, number: usize, datum: Datum) -> Result<(), Doubt> {
+        let (path, text) = (&self.paths.all[number], spelling(datum));
+        let is_id = self.operation.is_some_and(|one| !one.checks_result);
+        let is_odd = match names::signal(datum) {
+            _ if datum.is_nil() || text.is_empty() => return Ok(()),
+            Some(signal) => signal == Signal::Info || is_id && signal != Signal::Ok,
+            None => is_id && !datum.is_nested() && (text.contains(' ') || ["false", "-1"].contains(&&*text)),
+        };
+        self.evidence = self.evidence.or(is_id.then_some(number));
+        match is_odd && !self.is_marked_ok(path, datum) {
+            true => Err(self.ask(path, &text)),
+            false => Ok(()),
+        }
+    }
+
+    fn ask(&self, path: &Path, value: &str) -> Doubt {
+        let problem = format!(
+            "the field {} is {}, which can mean several outcomes",
+            quote(&path.text),
+            quote(value)
+        );
+        or_outcomes(
+            Doubt::new(self.line, problem),
+            self.name(),
+            self.can_be_refused(),
+            &path.text,
+            value,
+        )
+    }
+
+    /// The field with the name of each argument. `is_listed` says that the value has them all.
+    pub fn take_arguments(&mut self, is_listed: bool) -> Vec<Option<Datum<'r>>> {
+        let (whole, arguments) = (
+            self.find(Role::Value),
+            self.operation.map_or(&[][..], |one| &one.arguments),
+        );
         let field = |name: &String| {
             let word = names::normalize(name);
             let fields = self
@@ -155,19 +226,27 @@ impl<'r> OwnRecord<'r> {
             fields.max_by_key(|(_, path)| path.depth).map(|(cell, _)| cell)
         };
         let mut fields = Vec::from_iter(arguments.iter().map(field));
-        // A value that can hold all arguments comes before fields beside it, such as the `id` of the record.
-        let is_inside =
-            |cell: &Cell| whole.is_some_and(|whole| self.lineage(cell.0).skip(1).any(|path| path == whole.0));
-        let can_hold_all = |whole: Cell| match whole.1 {
-            Datum::Nested([b'[' | b'(', ..], _) => fields.contains(&None) || arguments.len() == 1,
-            datum => {
-                arguments.len() == 1
-                    && !datum.is_nil()
-                    && !self.wraps_call(whole.0)
-                    && self.layout == Layout::Events
-            }
+        // A value that can hold all arguments comes before fields that any record may have.
+        let is_generic = |field: &Option<Cell>| {
+            field.is_none_or(|cell| {
+                let path = &self.paths.all[cell.0];
+                path.depth == 1
+                    && (path.word == "id"
+                        || matches!(
+                            self.role(path),
+                            Some(Role::Index | Role::Time | Role::Node | Role::Process)
+                        ))
+                    || Some(cell) == whole && arguments.len() == 1
+            })
         };
-        if whole.is_some_and(can_hold_all) && !fields.iter().flatten().any(is_inside) {
+        let can_hold_all = |(path, datum): Cell| {
+            matches!(datum, Datum::Nested([b'[' | b'(', ..], _))
+                || arguments.len() == 1
+                    && !datum.is_nil()
+                    && !self.wraps_call(path)
+                    && self.layout == Layout::Events
+        };
+        if is_listed || whole.is_some_and(can_hold_all) && fields.iter().any(is_generic) {
             fields.fill(None);
         }
         // A completion has its result where the invocation had its arguments.
@@ -204,18 +283,34 @@ impl<'r> OwnRecord<'r> {
 
     /// `kind` is the type of an event.
     pub fn take_outcome(&mut self, kind: Option<Cell<'r>>) -> Result<Signal, Doubt> {
-        for (at, mark) in self.paths.options.marks.iter().enumerate() {
-            let (Meaning::Outcome(signal), true) = (&mark.meaning, mark.applies_to(self.f)) else {
-                continue;
-            };
-            // The zero value of a timeout's result is no refusal.
-            let datum = self.paths.marked(self.cells, at);
-            if *signal != Signal::Ok && mark.matches(datum) {
-                let is_uncertain = is_zero(datum) && self.stated(kind, Some(at))? == Signal::Info;
-                return Ok(if is_uncertain { Signal::Info } else { *signal });
+        let marks =
+            self.paths.options.marks.iter().enumerate().filter(|(at, mark)| {
+                mark.applies_to(self.f) && mark.matches(self.paths.marked(self.cells, *at))
+            });
+        let mut signals = [Signal::Info, Signal::Fail, Signal::Absent]
+            .into_iter()
+            .chain(self.can_be_refused().then_some(Signal::Mismatch));
+        let found = signals.find_map(|signal| {
+            Some((
+                signal,
+                marks
+                    .clone()
+                    .find(|(_, mark)| mark.meaning == Meaning::Outcome(signal))?,
+            ))
+        });
+        let stated = match found {
+            None => return self.stated(kind, None),
+            Some((Signal::Info, _)) => Signal::Info,
+            // A timeout may match too, with a zero value or with any error.
+            Some((_, (at, _))) if is_zero(self.paths.marked(self.cells, at)) => {
+                self.stated(kind, Some(at))?
             }
-        }
-        self.stated(kind, None)
+            Some((signal, (_, mark))) if !mark.names_value() => self.stated(kind, None).unwrap_or(signal),
+            Some((signal, _)) => signal,
+        };
+        Ok(found
+            .filter(|_| stated != Signal::Info)
+            .map_or(stated, |(signal, _)| signal))
     }
 
     /// Whether a mark says that this value of a field is a success.
@@ -232,9 +327,18 @@ impl<'r> OwnRecord<'r> {
         })
     }
 
+    pub fn is_absence_marked_ok(&self, path: &Path) -> bool {
+        let mut marks = path.marks.iter().map(|at| &self.paths.options.marks[*at]);
+        marks.any(|mark| {
+            mark.applies_to(self.f)
+                && mark.meaning == Meaning::Outcome(Signal::Ok)
+                && mark.matches(Datum::Nil)
+        })
+    }
+
     /// The outcome that the status, the error and the flags give, without the field of one mark.
     fn stated(&mut self, kind: Option<Cell<'r>>, mark: Option<usize>) -> Result<Signal, Doubt> {
-        let (mut signals, mut unknown, mut used) = (Vec::new(), None, Vec::new());
+        let (mut signals, mut unknown, mut used, mut evidence) = (Vec::new(), None, Vec::new(), None);
         for ((number, datum), path) in self
             .rest()
             .chain(kind.map(|cell| (cell, &self.paths.all[cell.0])))
@@ -244,8 +348,11 @@ impl<'r> OwnRecord<'r> {
             } else {
                 self.role(path)
             };
-            let is_visible = path.depth == 1
-                || path.side == Side::Response && path.depth == 2
+            let is_in_result = path.side == Side::Response
+                || self.paths.all[path.parent].word == "value"
+                    && self.operation.is_some_and(|one| !one.result_fields.is_empty());
+            let is_visible = (path.depth == 1 || is_in_result && path.depth == 2)
+                && (role == Some(Role::Type) || !self.is_result_field(path))
                 || self.given(path).is_some();
             let text = spelling(datum);
             let signal = match (role, names::signal(datum)) {
@@ -287,27 +394,17 @@ impl<'r> OwnRecord<'r> {
                 _ => continue,
             };
             signals.extend(signal);
+            evidence = evidence.or((role == Some(Role::Status) && !is_zero(datum)).then_some(number));
             unknown = unknown.or(signal.is_none().then_some((path, text)));
             used.push(number);
         }
         self.taken.extend(used);
+        self.evidence = evidence;
         let stated = [Signal::Info, Signal::Mismatch, Signal::Fail]
             .into_iter()
             .find(|signal| signals.contains(signal));
         match (stated, unknown) {
-            (None, Some((path, value))) => {
-                let problem = format!(
-                    "the field {} is {}, which can mean several outcomes",
-                    quote(&path.text),
-                    quote(&value)
-                );
-                Err(or_outcomes(
-                    Doubt::new(self.line, problem),
-                    self.name,
-                    &path.text,
-                    &value,
-                ))
-            }
+            (None, Some((path, value))) => Err(self.ask(path, &value)),
             _ => Ok(stated.unwrap_or(Signal::Ok)),
         }
     }

@@ -100,7 +100,14 @@ impl Secrets {
             }
             secrets.scan(value, system_file);
         }
-        let mut text = system_file.text.clone();
+        // A model has only test data, which histories show anyway.
+        let mut modelled = system_file
+            .models
+            .iter()
+            .take(1)
+            .flat_map(|model| model.text.lines());
+        let lines = system_file.text.split_inclusive('\n');
+        let mut text = String::from_iter(lines.filter(|_| modelled.next().is_none_or(str::is_empty)));
         for value in &system_file.clients.from_setup {
             secrets.from_setup.push(OnceLock::new());
             // In `token = "json.token"`, the expression is no credential.
@@ -246,9 +253,23 @@ impl Secrets {
         for password in url_passwords(text) {
             self.add_template(password, system_file);
         }
+        let kept = system_file
+            .clients
+            .create
+            .iter()
+            .flatten()
+            .filter_map(|step| step.meaning.as_ref());
         for literal in literals::find(text) {
             match literal.starts_with("{{") {
                 true => self.add_template(literal, system_file),
+                // In `keep.token = "json.token"`, the expression is no credential.
+                false
+                    if kept.clone().any(|all| {
+                        all.source()
+                            .split(&format!(": ({literal}"))
+                            .skip(1)
+                            .any(|rest| !rest.starts_with(is_word))
+                    }) => {}
                 false => self.add(literal),
             }
         }
