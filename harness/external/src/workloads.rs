@@ -139,7 +139,6 @@ fn find_workload<'a>(
         let fit = USUAL
             .into_iter()
             .find(|name| serves_workload(system_file, name) && is_fair(name));
-
         return fit.or(system_file.own_workloads().next()).ok_or_else(|| {
             Error::Usage(format!(
                 "{} does not define the operations of any workload\n\

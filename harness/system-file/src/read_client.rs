@@ -2,7 +2,6 @@
 
 use super::idempotent;
 use super::keys::{self, CLIENT, OPERATION};
-
 use super::protocol_keys::PROTOCOL_KEYS;
 use super::read::{Item, Key, Promises, SystemFileReader};
 use super::{

@@ -297,6 +297,12 @@ const DOUBT_CASES: &[(ExcuseKind, Change, Change)] = &[
     (ExcuseKind::SharedSlots, anomaly, |run| {
         doubt(run, DoubtKind::SharedSlots)
     }),
+    (ExcuseKind::WrongModel, anomaly, |run| {
+        doubt(run, DoubtKind::WrongModel)
+    }),
+    (ExcuseKind::SharedObjects, anomaly, |run| {
+        doubt(run, DoubtKind::SharedObjects)
+    }),
     (ExcuseKind::OldMessages, anomaly, |run| {
         doubt(run, DoubtKind::OldMessages)
     }),

@@ -3,19 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use minijinja::Value as Data;
-use minijinja::value::ValueKind;
 use perjury_checker::anomaly::{AnomalyKind, Classified};
 use perjury_checker::history::access::is_ok;
-use perjury_checker::words::{capitalize, join_with_and, sanitize};
-use perjury_checker::{Finding, History, Operation, Options, Value, Verdict, linearizability};
+use perjury_checker::words::{capitalize, join_with_and};
+use perjury_checker::{Finding, History, Operation, Options, Verdict, linearizability};
 use perjury_workloads::WRONG_MODEL;
 
-use crate::explain::{Explanation, explain};
-use crate::expression::Expression;
+use crate::explain::explain;
 use crate::model::Model;
 use crate::specification::Specification;
-use crate::values::{self, elements};
 
 /// The counterexamples are the smallest among those of this many objects.
 const CANDIDATES: usize = 12;
@@ -36,6 +32,9 @@ impl Model {
             ..options.clone()
         };
         let mut found = linearizability::classify(history, &specification, &search);
+        if let Some(why) = self.missing_field(history) {
+            return mistaken(found, &why);
+        }
         match (found.verdict, specification.failure.get()) {
             (Verdict::Valid, _) => return self.qualify(found, history),
             (_, Some(failure)) => return mistaken(found, &self.describe_failure(failure)),
@@ -86,89 +85,4 @@ impl Model {
         }
         found
     }
-
-    /// Why the results of an operation cannot be compared with the model's.
-    fn wrong_shape(&self, history: &History, explanation: &Explanation) -> Option<String> {
-        let (call, expected) = explanation.expected.as_ref()?;
-        let (definition, witness) = (&self.operations[call.operation], &explanation.witness);
-        let calls = history
-            .operations
-            .iter()
-            .filter(|one| is_ok(one) && self.index_of(&one.f) == Some(call.operation));
-        let results = calls.map(|one| &one.completion.value);
-        let culprit = witness
-            .operations
-            .iter()
-            .find(|one| Some(one.id) == witness.culprit)?;
-        let found = definition.checked_parts(&culprit.completion.value);
-        let mut wrong = (0..expected.len()).filter(|at| !values::matches(&expected[*at], &found[*at]));
-        wrong.find_map(|at| {
-            let ((field, expression), expected) = (&definition.returns[at], &expected[at]);
-            let mut parts = results
-                .clone()
-                .map(|result| definition.checked_parts(result).swap_remove(at));
-            let mut tables = results.clone().filter_map(values::fields).peekable();
-            let has_tables = tables.peek().is_some();
-            let why = match field {
-                Some(field) if has_tables && tables.all(|table| values::field(&table, field).is_none()) => {
-                    format!("no result has the field {}", sanitize(field, 40))
-                }
-                _ if found[at] == Value::Nil => {
-                    let may_be_zero = !expected.is_true()
-                        && !self.initial.iter().any(Data::is_none)
-                        && !parts.any(|part| values::matches(expected, &part));
-                    may_be_zero.then(|| {
-                        "if null means that, add a default to the result, such as `or 0`".to_owned()
-                    })?
-                }
-                _ if self.sorts(expression) && is_permutation(expected, &found[at]) => {
-                    "they differ only in their order; sort both in the same way".to_owned()
-                }
-                _ => has_other_shape(expected, parts)
-                    .then(|| "select a field with `returns.NAME`".to_owned())?,
-            };
-            Some(format!(
-                "`{}` returns values such as {}, which cannot be compared with {} from {}: {why}",
-                definition.name,
-                values::show(&values::from_history(&culprit.completion.value)),
-                values::show(expected),
-                self.cite(expression)
-            ))
-        })
-    }
-
-    /// Whether a result, or a variable in it, is sorted without a key, which makes it a set.
-    fn sorts(&self, result: &Expression) -> bool {
-        let changes = self.operations.iter().flat_map(|one| &one.then);
-        let changes = changes.filter(|(variable, _)| result.paths.contains(&self.variables[*variable]));
-        changes
-            .map(|(_, change)| change)
-            .chain([result])
-            .any(|one| one.source.replace(' ', "").ends_with("|sort"))
-    }
-}
-
-fn is_permutation(expected: &Data, result: &Value) -> bool {
-    let mut left = Vec::from_iter(elements(result));
-    let take = |item: Data| {
-        left.iter()
-            .position(|one| values::matches(&item, one))
-            .map(|at| left.swap_remove(at))
-            .is_some()
-    };
-    expected.kind() == ValueKind::Seq && values::items(expected).all(take) && left.is_empty()
-}
-
-/// Whether all results that are not empty are of another kind: a scalar, a list or a table.
-fn has_other_shape(expected: &Data, results: impl Iterator<Item = Value>) -> bool {
-    let empty = [Value::Nil, "".into(), Value::List([].into())];
-    let mut results = results.filter(|result| !empty.contains(result)).peekable();
-    results.peek().is_some()
-        && results.all(|result| match (expected.kind(), &result) {
-            (ValueKind::None, _) | (ValueKind::Map, Value::List(_)) => false,
-            (ValueKind::Seq, Value::List(_)) => {
-                values::fields(&result).is_some() && values::fields(&values::to_history(expected)).is_none()
-            }
-            (kind, _) => matches!(kind, ValueKind::Seq | ValueKind::Map) || matches!(result, Value::List(_)),
-        })
 }

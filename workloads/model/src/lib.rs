@@ -16,6 +16,7 @@
 mod check;
 mod explain;
 mod expression;
+mod misfits;
 mod model;
 mod numbers;
 mod objects;

@@ -7,7 +7,7 @@ const MAX_PLACES: f64 = 9.0;
 const EXACT_DIGITS: f64 = 15.0;
 
 /// Rounds to the places that are exact in a number as large as `magnitude`. A whole number becomes an integer.
-pub(crate) fn round(fraction: f64, magnitude: f64) -> Value {
+fn round(fraction: f64, magnitude: f64) -> Value {
     let places = (EXACT_DIGITS - magnitude.log10().ceil()).clamp(0.0, MAX_PLACES);
     let scale = 10_f64.powi(places as i32);
     match (fraction * scale).round() / scale {
@@ -18,6 +18,56 @@ pub(crate) fn round(fraction: f64, magnitude: f64) -> Value {
 
 pub(crate) fn number(fraction: f64) -> Value {
     round(fraction, fraction.abs())
+}
+
+/// Removes the error of binary arithmetic from a result. A fraction such as 1/3 keeps all its digits for the next step.
+fn snap(fraction: f64, magnitude: f64) -> f64 {
+    let rounded = f64::try_from(round(fraction, magnitude)).unwrap_or(fraction);
+    if (rounded - fraction).abs() <= 8.0 * f64::EPSILON * magnitude {
+        rounded
+    } else {
+        fraction
+    }
+}
+
+fn from_float(fraction: f64) -> Value {
+    if fraction.fract() == 0.0 {
+        number(fraction)
+    } else {
+        fraction.into()
+    }
+}
+
+/// Applies an arithmetic operator. `None` is an overflow or a division by zero.
+pub(crate) fn compute(a: Value, operator: &str, b: Value) -> Option<Value> {
+    if a.is_integer() && b.is_integer() && operator != "/" {
+        let (a, b) = (i128::try_from(a).ok()?, i128::try_from(b).ok()?);
+        let result = match operator {
+            "+" => a.checked_add(b),
+            "-" => a.checked_sub(b),
+            "*" => a.checked_mul(b),
+            "//" => a.checked_div_euclid(b),
+            _ => a.checked_rem_euclid(b),
+        }?;
+        return Some(i64::try_from(result).map_or(result.into(), Value::from));
+    }
+    let (a, b) = (f64::try_from(a).ok()?, f64::try_from(b).ok()?);
+    let quotient = snap(a / b, (a / b).abs());
+    let result = match operator {
+        "+" => snap(a + b, a.abs() + b.abs()),
+        "-" => snap(a - b, a.abs() + b.abs()),
+        "*" => snap(a * b, (a * b).abs()),
+        "/" => quotient,
+        "//" => quotient.floor(),
+        _ => snap(a - quotient.floor() * b, a.abs()),
+    };
+    result.is_finite().then(|| from_float(result))
+}
+
+/// The filter `round`. Halves go away from zero, as in SQL.
+pub(crate) fn round_half_up(fraction: f64, places: Option<i32>) -> Value {
+    let scale = 10_f64.powi(places.unwrap_or(0));
+    from_float(snap(fraction * scale, (fraction * scale).abs()).round() / scale)
 }
 
 /// The number in a string such as `3` or `10.50`, which is how Redis and SQL return one.

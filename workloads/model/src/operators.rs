@@ -6,18 +6,40 @@ use std::collections::BTreeMap;
 use minijinja::value::{Rest, ValueKind};
 use minijinja::{Environment, Error, ErrorKind, Value};
 
-use crate::numbers::{as_number, round};
-use crate::values::show;
+use crate::numbers::{self, as_number};
+use crate::values::{items, show};
+
+/// The names of the tests that compare, as in `select('gt', 0)`. The first is the operator.
+const TESTS: [&[&str]; 7] = [
+    &["==", "eq", "equalto"],
+    &["!=", "ne"],
+    &["<", "lt", "lessthan"],
+    &["<=", "le"],
+    &[">", "gt", "greaterthan"],
+    &[">=", "ge"],
+    &["in"],
+];
 
 pub(crate) fn install(environment: &mut Environment<'_>) {
     environment.add_filter("_compare", compare);
-    environment.add_filter("_sum", sum);
-    environment.add_filter("_number", require_number);
+    environment.add_filter("_compute", compute);
+    environment.add_filter("min", |list: &Value| extreme(list, "<"));
+    environment.add_filter("max", |list: &Value| extreme(list, ">"));
+    environment.add_filter("round", numbers::round_half_up);
     environment.add_filter("put", put);
     environment.add_filter("without", without);
     environment.add_filter("merge", merge);
+    environment.add_test("none", |value: &Value| value.is_none() || value.is_undefined());
+    for names in TESTS {
+        for name in names {
+            environment.add_test(*name, |a: &Value, b: &Value| holds(a, names[0], b));
+        }
+    }
     environment.set_unknown_method_callback(|_, value, method, arguments| match (method, arguments) {
-        ("_item", [key]) if is_list(value) => value.get_item(&require_number(key)?),
+        ("_item", [key]) if is_list(value) => match as_number(key) {
+            Some(index) => value.get_item(&index),
+            None => Ok(entries(value)?.remove(key).unwrap_or_default()),
+        },
         ("_item", [key]) => value.get_item(&key_in(value, key)),
         ("_field", [name]) => Some(value.get_item(name)?)
             .filter(|field| !field.is_undefined())
@@ -27,6 +49,7 @@ pub(crate) fn install(environment: &mut Environment<'_>) {
                     show(value)
                 ))
             }),
+        ("get", _) => Err(invalid("write table[key]|default(…) instead of .get".to_owned())),
         _ => Err(ErrorKind::UnknownMethod.into()),
     });
 }
@@ -39,17 +62,22 @@ fn is_list(value: &Value) -> bool {
     matches!(value.kind(), ValueKind::Seq | ValueKind::Iterable)
 }
 
-fn require_number(value: &Value) -> Result<Value, Error> {
-    as_number(value).ok_or_else(|| invalid(format!("{} is not a number", show(value))))
-}
-
 /// Both operands as numbers. A string counts as one only beside a number.
 fn numbers(a: &Value, b: &Value) -> Option<(Value, Value)> {
     (a.is_number() || b.is_number()).then(|| as_number(a).zip(as_number(b)))?
 }
 
-fn is_equal(a: &Value, b: &Value) -> bool {
-    numbers(a, b).map_or_else(|| a == b, |(a, b)| a == b)
+/// Whether two elements are the same. As IDs, 7 and `"7"` are, but not `"007"`.
+fn is_same(a: &Value, b: &Value) -> bool {
+    match (a.kind(), b.kind()) {
+        (ValueKind::Number, ValueKind::String) | (ValueKind::String, ValueKind::Number) => {
+            a.to_string() == b.to_string()
+        }
+        _ if is_list(a) && is_list(b) => {
+            items(a).count() == items(b).count() && items(a).zip(items(b)).all(|(a, b)| is_same(&a, &b))
+        }
+        _ => a == b,
+    }
 }
 
 /// Whether `+` and `<` have only one meaning for two operands that are no numbers.
@@ -72,56 +100,68 @@ fn steps(rest: &[Value]) -> impl Iterator<Item = (&str, &Value)> {
         .map(|step| (step[0].as_str().unwrap_or_default(), &step[1]))
 }
 
+fn holds(a: &Value, operator: &str, b: &Value) -> Result<bool, Error> {
+    let order = || match numbers(a, b) {
+        Some((a, b)) => Ok(a.cmp(&b)),
+        None if are_alike(a, b) => Ok(a.cmp(b)),
+        None => Err(mismatch(a, operator, b)),
+    };
+    Ok(match operator {
+        _ if a.is_undefined() || b.is_undefined() => return Err(ErrorKind::UndefinedError.into()),
+        "==" | "!=" => numbers(a, b).map_or_else(|| is_same(a, b), |(a, b)| a == b) == (operator == "=="),
+        "<" => order()?.is_lt(),
+        "<=" => order()?.is_le(),
+        ">" => order()?.is_gt(),
+        ">=" => order()?.is_ge(),
+        _ => contains(b, a)? == (operator == "in"),
+    })
+}
+
 fn compare(first: &Value, rest: Rest<Value>) -> Result<bool, Error> {
-    let mut a = first;
-    for (operator, b) in steps(&rest) {
-        let order = || match numbers(a, b) {
-            Some((a, b)) => Ok(a.cmp(&b)),
-            None if are_alike(a, b) => Ok(a.cmp(b)),
-            None => Err(mismatch(a, operator, b)),
-        };
-        let holds = match operator {
-            _ if a.is_undefined() || b.is_undefined() => return Err(ErrorKind::UndefinedError.into()),
-            "==" | "!=" => is_equal(a, b) == (operator == "=="),
-            "<" => order()?.is_lt(),
-            "<=" => order()?.is_le(),
-            ">" => order()?.is_gt(),
-            ">=" => order()?.is_ge(),
-            _ => contains(b, a)? == (operator == "in"),
-        };
-        if !holds {
-            return Ok(false);
-        }
-        a = b;
-    }
-    Ok(true)
+    let mut last = first;
+    steps(&rest).try_fold(true, |all, (operator, next)| {
+        Ok(all && holds(std::mem::replace(&mut last, next), operator, next)?)
+    })
 }
 
 fn contains(collection: &Value, item: &Value) -> Result<bool, Error> {
     Ok(match collection.as_str() {
         Some(text) => text.contains(&item.to_string()),
-        None => collection.try_iter()?.any(|other| is_equal(&other, item)),
+        None => collection.try_iter()?.any(|other| is_same(&other, item)),
     })
 }
 
-fn sum(first: &Value, rest: Rest<Value>) -> Result<Value, Error> {
-    steps(&rest).try_fold(first.clone(), |a, (operator, b)| {
-        let sign = if operator == "+" { 1_i8 } else { -1 };
-        match numbers(&a, b) {
-            Some((a, b)) if a.is_integer() && b.is_integer() => {
-                let (a, b) = (i128::try_from(a)?, i128::try_from(b)?);
-                let sum = b.checked_mul(sign.into()).and_then(|b| a.checked_add(b));
-                let sum = sum.ok_or_else(|| invalid("the sum overflows".to_owned()))?;
-                Ok(i64::try_from(sum).map_or(sum.into(), Value::from))
-            }
-            Some((a, b)) => {
-                let (a, b) = (f64::try_from(a)?, f64::try_from(b)?);
-                Ok(round(a + f64::from(sign) * b, a.abs() + b.abs()))
-            }
-            None if sign < 0 || !are_alike(&a, b) => Err(mismatch(&a, operator, b)),
-            None if is_list(b) => Ok(Vec::from_iter(a.try_iter()?.chain(b.try_iter()?)).into()),
-            None => Ok(format!("{a}{b}").into()),
+fn compute(first: &Value, rest: Rest<Value>) -> Result<Value, Error> {
+    let operand = |value: &Value| {
+        if value.is_number() {
+            Some(value.clone())
+        } else {
+            as_number(value)
         }
+    };
+    steps(&rest).try_fold(first.clone(), |a, (operator, b)| {
+        let result = match operator == "+" && !a.is_number() && !b.is_number() {
+            false => operand(&a)
+                .zip(operand(b))
+                .and_then(|(a, b)| numbers::compute(a, operator, b)),
+            true if !are_alike(&a, b) => None,
+            true if is_list(b) => Some(Vec::from_iter(a.try_iter()?.chain(b.try_iter()?)).into()),
+            true => Some(format!("{a}{b}").into()),
+        };
+        result.ok_or_else(|| mismatch(&a, operator, b))
+    })
+}
+
+/// The least or the greatest element.
+fn extreme(list: &Value, operator: &str) -> Result<Value, Error> {
+    let mut all = list.try_iter()?;
+    let first = all.next().unwrap_or_default();
+    all.try_fold(first, |best, next| {
+        Ok(if holds(&next, operator, &best)? {
+            next
+        } else {
+            best
+        })
     })
 }
 
@@ -130,7 +170,7 @@ fn key_in(table: &Value, key: &Value) -> Value {
     let other = if key.is_number() {
         Some(key.to_string().into())
     } else {
-        as_number(key)
+        as_number(key).filter(|number| is_same(number, key))
     };
     let other = other.filter(|other| table.get_item(other).is_ok_and(|value| !value.is_undefined()));
     other.unwrap_or_else(|| key.clone())
@@ -166,7 +206,7 @@ fn merge(table: &Value, other: &Value) -> Result<Value, Error> {
 
 fn without(collection: &Value, item: &Value) -> Result<Value, Error> {
     if is_list(collection) {
-        return Ok(Vec::from_iter(collection.try_iter()?.filter(|other| !is_equal(other, item))).into());
+        return Ok(Vec::from_iter(collection.try_iter()?.filter(|other| !is_same(other, item))).into());
     }
     let mut entries = entries(collection)?;
     entries.remove(&key_in(collection, item));

@@ -41,12 +41,11 @@ fn split<'t>(tokens: &[Token<'t>], operators: &[&str]) -> Option<(String, Vec<(&
 }
 
 fn expression(tokens: &[Token<'_>]) -> String {
-    let infix = |operators, open: &str, close: &str| {
+    let infix = |operators| {
         let (first, rest) = split(tokens, operators)?;
-        let rest = rest
-            .iter()
-            .map(|(operator, operand)| format!(" {operator} {open}{operand}{close}"));
-        Some(format!("{open}{first}{close}{}", String::from_iter(rest)))
+        Some(rest.iter().fold(first, |text, (operator, operand)| {
+            format!("{text} {operator} {operand}")
+        }))
     };
     let filter = |operators, name: &str| {
         let (first, rest) = split(tokens, operators)?;
@@ -57,12 +56,12 @@ fn expression(tokens: &[Token<'_>]) -> String {
         Some(format!("({first})|{name}({})", rest.join(", ")))
     };
     // From the lowest precedence.
-    infix(SEPARATORS, "", "")
+    infix(SEPARATORS)
         .or_else(|| (tokens.first()?.text == "not").then(|| format!("not {}", expression(&tokens[1..]))))
         .or_else(|| filter(COMPARISONS, "_compare"))
-        .or_else(|| filter(SUMS, "_sum"))
-        .or_else(|| infix(&["~"], "", ""))
-        .or_else(|| infix(PRODUCTS, "(", ")|_number"))
+        .or_else(|| filter(SUMS, "_compute"))
+        .or_else(|| infix(&["~"]))
+        .or_else(|| filter(PRODUCTS, "_compute"))
         .unwrap_or_else(|| operand(tokens))
 }
 
@@ -77,18 +76,25 @@ fn operand(tokens: &[Token<'_>]) -> String {
         text += &match (token.text, token.text.strip_prefix('.').map(str::trim)) {
             ("(" | "[" | "{", _) => {
                 let inner = &after[..after.iter().take_while(|one| one.depth > token.depth).count()];
-                let is_slice = inner
-                    .iter()
-                    .any(|one| one.depth == token.depth + 1 && one.text == ":");
+                let has = |text| {
+                    inner
+                        .iter()
+                        .any(|one| one.depth == token.depth + 1 && one.text == text)
+                };
                 at += inner.len() + 1;
-                match token.text == "[" && is_postfix && !is_slice {
-                    true => format!("._item({})", expression(inner)),
-                    false => [token.text, &expression(inner), next(inner.len())].concat(),
+                match (token.text, expression(inner)) {
+                    ("[", index) if is_postfix && !has(":") => format!("._item({index})"),
+                    // The state has a tuple as a list.
+                    ("(", tuple) if !is_postfix && has(",") => format!(" [{tuple}]"),
+                    (open, text) => [open, &text, next(inner.len())].concat(),
                 }
             }
             (_, Some(name))
                 if name.starts_with(|first: char| !first.is_ascii_digit())
-                    && !matches!((next(0), next(1)), ("(" | "is", _) | ("|", "default" | "d")) =>
+                    && !matches!(
+                        (next(0), next(1 + usize::from(next(1) == "not"))),
+                        ("(", _) | ("is", "defined" | "undefined" | "none") | ("|", "default" | "d")
+                    ) =>
             {
                 format!("._field('{name}')")
             }
@@ -117,7 +123,7 @@ mod tests {
                     "N + N;N-N;N * N;N // 2;N % 3;(N);-(N);(N if B else N);[N, N]|min;{'k': N}.k;(q + [N])[::-1][0];dict(k=N).k"
                 }
                 ('B', 0) => "true;x is not none;x is in(q);t.b is defined;'a' in t;'+' not in 'a+b' ~ x",
-                ('B', _) => "N < N;N == N;N <= N != N;N in [N, N];N not in q;not B;B and B;B or B;(B)",
+                ('B', _) => "N < N;N == N;N <= N != N;N in (N, N);N not in q;not B;B and B;B or B;(B)",
                 _ => return String::from(letter),
             };
             let forms = Vec::from_iter(forms.split(';'));

@@ -7,8 +7,10 @@ use regex::Regex;
 
 /// Strings and attributes are single tokens, so that no keyword is found in them.
 static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r#"(?s)"(\\.|[^"\\])*"|'(\\.|[^'\\])*'|(\.\s*)?(\d+[eE][+-])?[[:word:]]+|[=!<>]=|//|\*\*|\S"#)
-        .expect("a valid pattern")
+    Regex::new(
+        r#"(?s)"(\\.|[^"\\])*"|'(\\.|[^'\\])*'|(\.\s*)?([0-9]+[eE][+-])?[[:word:]]+|[=!<>]=|//|\*\*|\S"#,
+    )
+    .expect("a valid pattern")
 });
 
 static SLICE: LazyLock<Regex> =

@@ -58,7 +58,6 @@ impl TemplateClient<'_> {
         let operation = self.system_file.clients.operations.get(&request.f);
         let variant = operation.map(|first| first.variants().nth(request.delivery.variant).unwrap_or(first));
         connection.set_pause(Duration::from_millis(request.delivery.pause_ms.into()));
-
         let outcome = match variant {
             None if request.f == CREATE => self.create(request, connection, deadline, &mut log),
             Some(action)

@@ -223,7 +223,6 @@ impl Calls {
             }
             .to_owned(),
             key: call.key.to_string(),
-
             raw: self.model.is_some() && !has_driver && self.resends.phase == Phase::Start,
             // An attempt that follows a rejected one has less time.
             listen_ms: (call.f.name() == WATCH && self.model.is_none())

@@ -325,7 +325,6 @@ impl Cluster for ExternalCluster {
         }
         self.exits.is_in_trial |=
             self.calls.resends.phase == Phase::Start && call.f == Function::Write && request.key != PROBE_KEY;
-
         inbox.await_answer(id, call, Duration::from_millis(attempt.timeout_ms) + GRACE);
         let next = self.calls.begin(request, node);
         self.proceed(next, inbox);

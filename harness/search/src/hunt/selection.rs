@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_gets_request_faults_first_and_most() {
+    fn a_service_gets_contention_and_then_mostly_request_faults() {
         let choices =
             choices_of("[role.db]\nstore = 'redis'\n[role.api]\ncount = 2\nstart = 'api {{ db.url }}'");
         let (mut selection, coverage) = (Selection::new(&choices), choices.scope());
@@ -381,8 +381,9 @@ mod tests {
             selection.count(recipe.schedule, &test);
             test
         }));
+        assert_eq!(runs[0].nemesis, "none");
         assert_eq!(
-            (&*runs[0].nemesis, &*runs[0].failpoints[0]),
+            (&*runs[1].nemesis, &*runs[1].failpoints[0]),
             ("request-close", "^after")
         );
         assert!(

@@ -320,7 +320,6 @@ impl<'a> CheckSettings<'a> {
             ),
             hint: "if a later version of Perjury wrote it, upgrade; or pass --model".to_owned(),
         })?;
-
         let (findings, anomalies) = anomaly::unzip(findings);
         Ok(FileResult {
             findings,

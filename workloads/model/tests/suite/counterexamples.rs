@@ -173,7 +173,44 @@ fn values_keep_their_types() {
         ),
         ("0", "x + n * 2", "'10'", "20", "valid"),
         ("''", "x ~ n", "'1.0' '2.50'", "'1.02.50'", "valid"),
-        ("''", "n", "'1.1' '1.10'", "'1.1'", "invalid"),
+        ("''", "n", "'1.1' '1.10'", "'1.1'", "unknown"),
+        (
+            "[]",
+            "x if n in x else x + [n]",
+            "'1.1' '1.10'",
+            "['1.1','1.10']",
+            "valid",
+        ),
+        (
+            "[]",
+            "x if (n, 1) in x else x + [(n, 1)]",
+            "2 2",
+            "[[2,1]]",
+            "valid",
+        ),
+        (
+            "0",
+            "[(n * 100)|int, n % 0.01, 1 // 0.1, (3 * (1 / 3))|int]",
+            "19.99",
+            "[1999,0,10,1]",
+            "valid",
+        ),
+        (
+            "1200",
+            "[x * (1 + n / 12), (1.15 * 0.5)|round(2)]",
+            "0.04",
+            "[1204,0.58]",
+            "valid",
+        ),
+        ("0", "[x, n]|max", "'9.50' '10.25'", "'9.50'", "invalid"),
+        (
+            "{}",
+            "x|put(n, 1) if x[n] is none else x",
+            "'a'",
+            "{'a':1}",
+            "valid",
+        ),
+        ("[]", "x + [dict(sku=n)]", "1", "[{'id':4,'sku':1}]", "unknown"),
         ("''", "n", "'0'", "''", "invalid"),
         ("''", "x", "1", "null", "valid"),
         ("0", "x", "1", "null", "unknown"),
@@ -245,6 +282,10 @@ fn fields_are_found_by_their_names() {
             verdict,
         );
     }
+    expect(
+        check(&map, &[], &sequence(&["'op':'size','output':{'keys':-1}"])),
+        "unknown: No result of `size` has the field",
+    );
     let versioned = wallet::parse(include_str!("../../../../examples/models/versioned.toml"));
     let file = sequence(&["'op':'put','value':'a'", "'op':'get','value':'a','version':1"]);
     expect(

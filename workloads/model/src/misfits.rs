@@ -1,0 +1,155 @@
+//! Finds results that do not fit the model's in their form. That is a mistake in the model, and no violation.
+
+use minijinja::Value as Data;
+use minijinja::value::ValueKind;
+use perjury_checker::history::access::is_ok;
+use perjury_checker::words::sanitize;
+use perjury_checker::{History, Value};
+
+use crate::explain::Explanation;
+use crate::expression::Expression;
+use crate::model::Model;
+use crate::numbers::as_number;
+use crate::tokens::tokenize;
+use crate::values::{self, elements};
+
+impl Model {
+    /// A field of `returns` that no result has. It would match every empty value.
+    pub(crate) fn missing_field(&self, history: &History) -> Option<String> {
+        self.operations
+            .iter()
+            .enumerate()
+            .find_map(|(index, definition)| {
+                let tables = self.results(history, index).filter_map(values::fields);
+                definition.returns.iter().find_map(|(field, expression)| {
+                    let field = field.as_ref().filter(|_| tables.clone().next().is_some())?;
+                    tables
+                        .clone()
+                        .all(|table| values::field(&table, field).is_none())
+                        .then(|| {
+                            format!(
+                                "no result of `{}` has the field {} for {}",
+                                definition.name,
+                                sanitize(field, 40),
+                                self.cite(expression)
+                            )
+                        })
+                })
+            })
+    }
+
+    /// A field that the system adds to every result, such as an ID.
+    fn foreign_field<'v>(
+        &self,
+        history: &History,
+        result: &'v Value,
+        all: impl Iterator<Item = Value> + Clone,
+    ) -> Option<&'v str> {
+        fn names(result: &Value) -> Vec<&str> {
+            let table = values::fields(result).or_else(|| values::fields(elements(result).first()?));
+            table.into_iter().flatten().map(|(name, _)| name).collect()
+        }
+        names(result).into_iter().find(|name| {
+            self.text
+                .split(|one: char| !one.is_alphanumeric() && one != '_')
+                .all(|word| word != *name)
+                && all
+                    .clone()
+                    .all(|other| elements(&other).is_empty() || names(&other).contains(name))
+                && history
+                    .operations
+                    .iter()
+                    .all(|one| !one.argument.to_string().contains(name))
+        })
+    }
+
+    fn results<'h>(&self, history: &'h History, operation: usize) -> impl Iterator<Item = &'h Value> + Clone {
+        let calls = history
+            .operations
+            .iter()
+            .filter(move |one| is_ok(one) && self.index_of(&one.f) == Some(operation));
+        calls.map(|one| &one.completion.value)
+    }
+
+    /// Why the results of an operation cannot be compared with the model's.
+    pub(crate) fn wrong_shape(&self, history: &History, explanation: &Explanation) -> Option<String> {
+        let (call, expected) = explanation.expected.as_ref()?;
+        let (definition, witness) = (&self.operations[call.operation], &explanation.witness);
+        let results = self.results(history, call.operation);
+        let culprit = witness
+            .operations
+            .iter()
+            .find(|one| Some(one.id) == witness.culprit)?;
+        let found = definition.checked_parts(&culprit.completion.value);
+        let mut wrong = (0..expected.len()).filter(|at| !values::matches(&expected[*at], &found[*at]));
+        wrong.find_map(|at| {
+            let ((_, expression), expected) = (&definition.returns[at], &expected[at]);
+            let mut parts = results
+                .clone()
+                .map(|result| definition.checked_parts(result).swap_remove(at));
+            let why = match &found[at] {
+                Value::Nil => {
+                    let may_be_zero = !expected.is_true()
+                        && !self.initial.iter().any(Data::is_none)
+                        && !parts.any(|part| values::matches(expected, &part));
+                    may_be_zero.then(|| {
+                        "if null means that, add a default to the result, such as `or 0`".to_owned()
+                    })?
+                }
+                part if as_number(expected).is_some_and(|number| values::matches(&number, part)) => {
+                    "if that is a number, convert it with |float".to_owned()
+                }
+                part if let Some(name) = self.foreign_field(history, part, parts.clone()) => {
+                    format!("the model has no field {}", sanitize(name, 40))
+                }
+                _ if self.sorts(expression) && is_permutation(expected, &found[at]) => {
+                    "they differ only in their order; sort both in the same way".to_owned()
+                }
+                _ => has_other_shape(expected, parts)
+                    .then(|| "select a field with `returns.NAME`".to_owned())?,
+            };
+            Some(format!(
+                "`{}` returns values such as {}, which cannot be compared with {} from {}: {why}",
+                definition.name,
+                values::show(&values::from_history(&culprit.completion.value)),
+                values::show(expected),
+                self.cite(expression)
+            ))
+        })
+    }
+
+    /// Whether a result, or a variable in it, is sorted without a key, which makes it a set.
+    fn sorts(&self, result: &Expression) -> bool {
+        let changes = self.operations.iter().flat_map(|one| &one.then);
+        let changes = changes.filter(|(variable, _)| result.paths.contains(&self.variables[*variable]));
+        changes.map(|(_, change)| change).chain([result]).any(|one| {
+            let has = |word| tokenize(&one.source).iter().any(|token| token.text == word);
+            has("sort") && !has("attribute")
+        })
+    }
+}
+
+fn is_permutation(expected: &Data, result: &Value) -> bool {
+    let mut left = Vec::from_iter(elements(result));
+    let take = |item: Data| {
+        left.iter()
+            .position(|one| values::matches(&item, one))
+            .map(|at| left.swap_remove(at))
+            .is_some()
+    };
+    expected.kind() == ValueKind::Seq && values::items(expected).all(take) && left.is_empty()
+}
+
+/// Whether all results that are not empty are of another kind: a scalar, a list or a table.
+fn has_other_shape(expected: &Data, results: impl Iterator<Item = Value>) -> bool {
+    let empty = [Value::Nil, "".into(), Value::List([].into())];
+    let mut results = results.filter(|result| !empty.contains(result)).peekable();
+    results.peek().is_some()
+        && results.all(|result| match (expected.kind(), &result) {
+            (ValueKind::None, _) | (ValueKind::Map, Value::List(_)) => false,
+            (ValueKind::Seq, Value::List(_)) => {
+                values::fields(&result).is_some() && values::fields(&values::to_history(expected)).is_none()
+            }
+            (kind, _) => matches!(kind, ValueKind::Seq | ValueKind::Map) || matches!(result, Value::List(_)),
+        })
+}
