@@ -96,7 +96,9 @@ impl Model {
                         "if null means that, add a default to the result, such as `or 0`".to_owned()
                     })?
                 }
-                part if as_number(expected).is_some_and(|number| values::matches(&number, part)) => {
+                part if *part != "".into()
+                    && as_number(expected).is_some_and(|number| values::matches(&number, part)) =>
+                {
                     "if that is a number, convert it with |float".to_owned()
                 }
                 part if let Some(name) = self.foreign_field(history, part, parts.clone()) => {

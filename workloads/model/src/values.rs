@@ -122,6 +122,7 @@ pub(crate) fn matches(expected: &Data, result: &Value) -> bool {
             !expected.is_true()
         }
         (ValueKind::Bool, Value::Bool(flag)) => expected.is_true() == *flag,
+        (ValueKind::Bool, Value::Text(text)) => text.eq_ignore_ascii_case(&expected.to_string()),
         (ValueKind::Bool | ValueKind::Number, Value::Int(integer)) => *expected == Data::from(*integer),
         (ValueKind::Number, Value::Text(text)) => numbers::parse(text).as_ref() == Some(expected),
         (ValueKind::String, Value::Text(text)) => expected.as_str() == Some(text),

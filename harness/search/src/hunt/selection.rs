@@ -375,15 +375,16 @@ mod tests {
             choices_of("[role.db]\nstore = 'redis'\n[role.api]\ncount = 2\nstart = 'api {{ db.url }}'");
         let (mut selection, coverage) = (Selection::new(&choices), choices.scope());
         selection.plan_opening(&coverage);
+        let contended = selection.select_live(0, &coverage);
+        assert_eq!(choices.test_of(&contended).unwrap().nemesis, "none");
         let runs = Vec::from_iter((0..40).map(|seed| {
             let recipe = selection.select_live(seed, &coverage);
             let test = choices.test_of(&recipe).unwrap();
             selection.count(recipe.schedule, &test);
             test
         }));
-        assert_eq!(runs[0].nemesis, "none");
         assert_eq!(
-            (&*runs[1].nemesis, &*runs[1].failpoints[0]),
+            (&*runs[0].nemesis, &*runs[0].failpoints[0]),
             ("request-close", "^after")
         );
         assert!(

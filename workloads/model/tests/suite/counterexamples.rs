@@ -215,6 +215,7 @@ fn values_keep_their_types() {
         ("''", "x", "1", "null", "valid"),
         ("0", "x", "1", "null", "unknown"),
         ("0", "n", "1", "null", "invalid"),
+        ("true", "x", "1", "'true'", "valid"),
         ("''", "x", "1", "{'value':''}", "unknown"),
         ("{ 1 = 5 }", "x|put(n, x[n] + 1)", "1 '1'", "{'1':7}", "valid"),
         ("[]", "(x + [n])|sort", "1 2", "[2,1]", "unknown"),
