@@ -9,6 +9,7 @@ import json
 import sqlite3
 import sys
 import threading
+import time
 import uuid
 from contextlib import closing, nullcontext
 from types import SimpleNamespace
@@ -95,6 +96,9 @@ def handle(db: sqlite3.Connection, path: list[str], body: dict[str, Any]) -> tup
         result = getattr(found, path[1])(**body)
     except Refusal as refusal:
         return 409, {"detail": str(refusal)}
+    if BUG == "race":
+        # A remote database would take a round trip. Without one, a busy machine seldom switches threads here.
+        time.sleep(0.02)
     db.execute("UPDATE objects SET state = ? WHERE id = ?", (json.dumps(vars(found)), path[0]))
     db.commit()
     return 200, {"result": result}

@@ -101,6 +101,8 @@ fn an_excused_anomaly_or_crash_is_unresolved_unless_the_image_is_known_to_be_wro
             CommandInterrupted,
             DaemonKilled,
             SharedSlots,
+            WrongModel,
+            SharedObjects,
             OldMessages,
             DoubtfulImage,
             NotRepeated
