@@ -25,6 +25,14 @@ fn mistaken(found: Classified, why: &str) -> Classified {
 impl Model {
     /// Checks that the operations on each key are linearizable.
     pub fn check(self: &Arc<Self>, history: &History, options: &Options) -> Classified {
+        if let Some((why, rest)) = self.missing_field(history) {
+            let found = Arc::new(rest).check(history, options);
+            return if found.verdict == Verdict::Invalid {
+                found
+            } else {
+                mistaken(found, &why)
+            };
+        }
         let specification = Specification::new(self);
         let search = Options {
             levels: false,
@@ -32,9 +40,7 @@ impl Model {
             ..options.clone()
         };
         let mut found = linearizability::classify(history, &specification, &search);
-        if let Some(why) = self.missing_field(history) {
-            return mistaken(found, &why);
-        }
+
         match (found.verdict, specification.failure.get()) {
             (Verdict::Valid, _) => return self.qualify(found, history),
             (_, Some(failure)) => return mistaken(found, &self.describe_failure(failure)),

@@ -14,27 +14,30 @@ use crate::tokens::tokenize;
 use crate::values::{self, elements};
 
 impl Model {
-    /// A field of `returns` that no result has. It would match every empty value.
-    pub(crate) fn missing_field(&self, history: &History) -> Option<String> {
+    /// Describes a field of `returns` that no result has, which would match every empty value. Also returns the model without it.
+    pub(crate) fn missing_field(&self, history: &History) -> Option<(String, Model)> {
         self.operations
             .iter()
             .enumerate()
             .find_map(|(index, definition)| {
                 let tables = self.results(history, index).filter_map(values::fields);
-                definition.returns.iter().find_map(|(field, expression)| {
-                    let field = field.as_ref().filter(|_| tables.clone().next().is_some())?;
-                    tables
-                        .clone()
-                        .all(|table| values::field(&table, field).is_none())
-                        .then(|| {
-                            format!(
-                                "no result of `{}` has the field {} for {}",
-                                definition.name,
-                                sanitize(field, 40),
-                                self.cite(expression)
-                            )
-                        })
-                })
+                let is_missing = |field: &str| {
+                    tables.clone().next().is_some()
+                        && tables.clone().all(|table| values::field(&table, field).is_none())
+                };
+                let at = definition
+                    .returns
+                    .iter()
+                    .position(|(field, _)| field.as_deref().is_some_and(is_missing))?;
+                let mut rest = self.clone();
+                let (field, expression) = rest.operations[index].returns.remove(at);
+                let why = format!(
+                    "no result of `{}` has the field {} for {}",
+                    definition.name,
+                    sanitize(&field?, 40),
+                    self.cite(&expression)
+                );
+                Some((why, rest))
             })
     }
 
@@ -100,6 +103,13 @@ impl Model {
                     && as_number(expected).is_some_and(|number| values::matches(&number, part)) =>
                 {
                     "if that is a number, convert it with |float".to_owned()
+                }
+                part if values::without_empty_fields(expected)
+                    == values::without_empty_fields(&values::from_history(part))
+                    && values::bytes(&values::from_history(part)) < values::bytes(expected) =>
+                {
+                    "they lack only empty fields; if the system omits those, omit them in the model too"
+                        .to_owned()
                 }
                 part if let Some(name) = self.foreign_field(history, part, parts.clone()) => {
                     format!("the model has no field {}", sanitize(name, 40))

@@ -42,12 +42,14 @@ fn from_float(fraction: f64) -> Value {
 pub(crate) fn compute(a: Value, operator: &str, b: Value) -> Option<Value> {
     if a.is_integer() && b.is_integer() && operator != "/" {
         let (a, b) = (i128::try_from(a).ok()?, i128::try_from(b).ok()?);
+        // Rounds down, as for fractions.
+        let quotient = || a.checked_mul(b.signum())?.checked_div_euclid(b.checked_abs()?);
         let result = match operator {
             "+" => a.checked_add(b),
             "-" => a.checked_sub(b),
             "*" => a.checked_mul(b),
-            "//" => a.checked_div_euclid(b),
-            _ => a.checked_rem_euclid(b),
+            "//" => quotient(),
+            _ => a.checked_sub(quotient()?.checked_mul(b)?),
         }?;
         return Some(i64::try_from(result).map_or(result.into(), Value::from));
     }

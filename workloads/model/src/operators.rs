@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use minijinja::value::{Rest, ValueKind};
-use minijinja::{Environment, Error, ErrorKind, Value};
+use minijinja::value::{Kwargs, Rest, ValueKind};
+use minijinja::{Environment, Error, ErrorKind, State, Value, filters};
 
 use crate::numbers::{self, as_number};
 use crate::values::{items, show};
@@ -26,6 +26,16 @@ pub(crate) fn install(environment: &mut Environment<'_>) {
     environment.add_filter("min", |list: &Value| extreme(list, "<"));
     environment.add_filter("max", |list: &Value| extreme(list, ">"));
     environment.add_filter("round", numbers::round_half_up);
+    environment.add_filter("sum", sum);
+    environment.add_filter("sort", |state: &State<'_, '_>, list, options| {
+        filters::sort(state, list, with_case(&options))
+    });
+    environment.add_filter("unique", |state: &State<'_, '_>, list, options| {
+        filters::unique(state, list, with_case(&options))
+    });
+    environment.add_filter("dictsort", |table: &Value, options| {
+        filters::dictsort(table, with_case(&options))
+    });
     environment.add_filter("put", put);
     environment.add_filter("without", without);
     environment.add_filter("merge", merge);
@@ -150,6 +160,34 @@ fn compute(first: &Value, rest: Rest<Value>) -> Result<Value, Error> {
         };
         result.ok_or_else(|| mismatch(&a, operator, b))
     })
+}
+
+/// Jinja ignores case by default, which would merge distinct names.
+fn with_case(options: &Kwargs) -> Kwargs {
+    let given = options
+        .args()
+        .map(|name| (name, options.peek(name).unwrap_or_default()));
+    [("case_sensitive", Value::from(true))]
+        .into_iter()
+        .chain(given)
+        .collect()
+}
+
+fn sum(list: &Value, options: Kwargs) -> Result<Value, Error> {
+    let (attribute, start): (Option<&str>, Option<Value>) =
+        (options.get("attribute")?, options.get("start")?);
+    options.assert_all_used()?;
+    list.try_iter()?
+        .try_fold(start.unwrap_or(0.into()), |total, item| {
+            let mut path = attribute.into_iter().flat_map(|path| path.split('.'));
+            compute(
+                &total,
+                Rest(vec![
+                    "+".into(),
+                    path.try_fold(item, |item, name| item.get_attr(name))?,
+                ]),
+            )
+        })
 }
 
 /// The least or the greatest element.

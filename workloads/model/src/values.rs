@@ -122,7 +122,15 @@ pub(crate) fn matches(expected: &Data, result: &Value) -> bool {
             !expected.is_true()
         }
         (ValueKind::Bool, Value::Bool(flag)) => expected.is_true() == *flag,
-        (ValueKind::Bool, Value::Text(text)) => text.eq_ignore_ascii_case(&expected.to_string()),
+        (ValueKind::Bool, Value::Text(text)) => {
+            let words = if expected.is_true() {
+                ["true", "t", "1"]
+            } else {
+                ["false", "f", "0"]
+            };
+            words.iter().any(|word| text.eq_ignore_ascii_case(word))
+        }
+        (ValueKind::Number, Value::Bool(flag)) => *expected == Data::from(i64::from(*flag)),
         (ValueKind::Bool | ValueKind::Number, Value::Int(integer)) => *expected == Data::from(*integer),
         (ValueKind::Number, Value::Text(text)) => numbers::parse(text).as_ref() == Some(expected),
         (ValueKind::String, Value::Text(text)) => expected.as_str() == Some(text),
@@ -141,6 +149,19 @@ pub(crate) fn matches(expected: &Data, result: &Value) -> bool {
                 })
         }
         _ => false,
+    }
+}
+
+/// A value as Go's `omitempty` and Protobuf would send it.
+pub(crate) fn without_empty_fields(data: &Data) -> Data {
+    match data.kind() {
+        ValueKind::Seq => Vec::from_iter(items(data).map(|item| without_empty_fields(&item))).into(),
+        ValueKind::Map => Data::from_pairs(
+            entries(data)
+                .filter(|(_, value)| value.is_true())
+                .map(|(key, value)| (key, without_empty_fields(&value))),
+        ),
+        _ => data.clone(),
     }
 }
 

@@ -28,6 +28,7 @@ const STALL_NS: u64 = 250_000_000;
 /// The workload of a model.
 pub struct ModelWorkload {
     objects: Objects,
+    updates: Updates,
     opening: Option<Opening>,
     keys: usize,
     active: Vec<Active>,
@@ -46,7 +47,9 @@ struct Active {
 impl ModelWorkload {
     /// `keys` is the number of objects in use at a time. Every argument of the model needs values.
     pub fn new(model: Arc<Model>, supply: Supply, keys: Option<usize>) -> Self {
+        let updates = model.operations.iter().filter(|one| !one.is_read());
         ModelWorkload {
+            updates: Updates::named(updates.map(|one| one.name.as_str())),
             objects: Objects::new(model, supply),
             opening: Some(Opening::default()),
             keys: keys.unwrap_or(KEYS).max(1),
@@ -208,8 +211,7 @@ impl Workload for ModelWorkload {
     }
 
     fn updates(&self) -> Updates {
-        let updates = self.objects.model.operations.iter().filter(|one| !one.is_read());
-        Updates::named(updates.map(|one| one.name.as_str()))
+        self.updates.clone()
     }
 
     fn on_completed(&mut self, operation: &Operation) {

@@ -172,6 +172,25 @@ fn values_keep_their_types() {
             "valid",
         ),
         ("0", "x + n * 2", "'10'", "20", "valid"),
+        (
+            "[]",
+            "(x + [n])|unique|sort",
+            "'ab' 'Ab' 'B'",
+            "['Ab','B','ab']",
+            "valid",
+        ),
+        ("[]", "(x + [n])|unique|list", "'ab' 'Ab'", "['ab']", "invalid"),
+        (
+            "0",
+            "[[0.7, n, 0.1]|sum|int, [dict(a=n)]|sum(attribute=\"a\")]",
+            "0.2",
+            "[1,0.2]",
+            "valid",
+        ),
+        ("0", "[true, false, 1]", "1", "['t','0',true]", "valid"),
+        ("0", "[dict(a=n, b=0)]", "1", "[{'a':1}]", "unknown"),
+        ("0", "[dict(a=n, b=2)]", "1", "[{'a':1}]", "invalid"),
+        ("7", "[x // n, x % n, 7.5 // n]", "-2", "[-4,-1,-4]", "valid"),
         ("''", "x ~ n", "'1.0' '2.50'", "'1.02.50'", "valid"),
         ("''", "n", "'1.1' '1.10'", "'1.1'", "unknown"),
         (
@@ -286,6 +305,11 @@ fn fields_are_found_by_their_names() {
     expect(
         check(&map, &[], &sequence(&["'op':'size','output':{'keys':-1}"])),
         "unknown: No result of `size` has the field",
+    );
+    let sparse = model("state.x = 1\nread.returns = { x = 'x', held = '0' }");
+    expect(
+        check(&sparse, &[], &sequence(&["'op':'read','output':{'x':2}"])),
+        "invalid",
     );
     let versioned = wallet::parse(include_str!("../../../../examples/models/versioned.toml"));
     let file = sequence(&["'op':'put','value':'a'", "'op':'get','value':'a','version':1"]);
