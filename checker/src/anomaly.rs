@@ -69,6 +69,14 @@ pub enum AnomalyKind {
     LongFork,
     /// Any other cycle with anti-dependencies.
     G2Item,
+    /// The same, where a predicate's result changed.
+    G2,
+    /// A query of a table returned other rows than its transaction should see.
+    WrongRows,
+    /// The same for a query with a limit.
+    WrongLimit,
+    /// The same for a cursor after its first rows.
+    WrongFetch,
     /// A committed write was applied on top of an aborted one.
     DirtyUpdate,
     /// The version order of a key has a cycle.
@@ -130,6 +138,10 @@ impl AnomalyKind {
             Self::GSingle => "G-single",
             Self::LongFork => "long fork",
             Self::G2Item => "G2-item",
+            Self::G2 => "G2",
+            Self::WrongRows => "wrong rows",
+            Self::WrongLimit => "wrong rows with a limit",
+            Self::WrongFetch => "wrong rows from a cursor",
             Self::DirtyUpdate => "dirty update",
             Self::CyclicVersions => "cyclic versions",
             Self::InternalInconsistency => "internal inconsistency",
@@ -219,7 +231,7 @@ impl Classified {
 }
 
 /// The finding of a check that could not be made. `reason` follows "Verdict unknown: ".
-pub(crate) fn undecided(history: &History, property: &str, reason: impl std::fmt::Display) -> Classified {
+pub fn undecided(history: &History, property: &str, reason: impl std::fmt::Display) -> Classified {
     let sentence = words::describe_undecided(&[reason.to_string()]);
     Finding::new(property, Verdict::Unknown, sentence, String::new())
         .with_evidence(history.operations.len() as u64, Vec::new())

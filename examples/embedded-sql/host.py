@@ -1,8 +1,10 @@
 """Serves an embedded SQL database over HTTP, with one database connection for each HTTP connection.
 
 POST /txn runs Perjury's steps, and returns 409 if they definitely had no effect. POST /sql runs maintenance statements.
-GET /integrity lists damage, and GET /version names the engine. --layout chooses how a write changes the table:
+POST /table runs one step of the workload `table`. GET /integrity lists damage, and GET /version names the engine.
+--layout chooses how a write changes the table:
 
+  mixed    any of the next four, for each write
   update   UPDATE of a column without an index
   reindex  UPDATE that also changes an indexed column
   upsert   INSERT ... ON CONFLICT DO UPDATE
@@ -21,15 +23,20 @@ import re
 import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
+
+from sessions import Sessions
+
+WRITES = ["update", "reindex", "upsert", "move"]
 
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
 parser.add_argument("engine", choices=["sqlite", "doltlite", "turso", "duckdb"])
 parser.add_argument("address")
 parser.add_argument("file")
-parser.add_argument("--layout", default="update", choices=["update", "reindex", "upsert", "move", "rows", "heap"])
+parser.add_argument("--layout", default="update", choices=["mixed", *WRITES, "rows", "heap"])
 parser.add_argument("--options", default="", help="Turso's experimental features, or DuckDB's options for ATTACH")
 parser.add_argument("--pragmas", default="", help="for each connection, separated by white space")
 parser.add_argument("--begin", default="BEGIN")
@@ -125,6 +132,12 @@ def get(db: Any, key: str) -> Any:
     return [json.loads(v) for _, v in rows] or None
 
 
+def scan(db: Any, start: str, end: str, limit: int | None, descending: bool) -> list[Any]:
+    column = random.choice(["k", "k2"])
+    order = f"ORDER BY {column} {'DESC' if descending else 'ASC'}" + (f" LIMIT {limit}" if limit else "")
+    return run(db, f"SELECT k, v FROM t WHERE {column} >= '{start}' AND {column} < '{end}' {order}")
+
+
 def put(db: Any, f: str, key: str, value: Any) -> None:
     old, n, stamp = get(db, key), 0, random.getrandbits(31)
     if f == "append" and args.layout in ("rows", "heap"):
@@ -137,13 +150,16 @@ def put(db: Any, f: str, key: str, value: Any) -> None:
     insert = f"INSERT INTO t VALUES ('{key}', {n}, '{key}', {stamp}, '{text}')"
     if args.layout == "heap":
         run(db, f"INSERT INTO owners VALUES ('{key}', {stamp}) ON CONFLICT (k) DO UPDATE SET stamp = {stamp}")
-    if args.layout == "upsert":
+    way = random.choice(WRITES) if args.layout == "mixed" else args.layout
+    if f == "delete":
+        run(db, f"DELETE FROM t WHERE {random.choice(LOOKUPS).format(key)}")
+    elif way == "upsert":
         run(db, insert + " ON CONFLICT (k) DO UPDATE SET v = excluded.v")
     elif old is None or n:
         run(db, insert)
-    elif args.layout == "update":
+    elif way == "update":
         run(db, f"UPDATE t SET v = '{text}' WHERE k = '{key}'")
-    elif args.layout == "reindex":
+    elif way == "reindex":
         run(db, f"UPDATE t SET v = '{text}', stamp = {stamp} WHERE k2 = '{key}'")
     else:
         run(db, f"DELETE FROM t WHERE k = '{key}'")
@@ -157,6 +173,8 @@ def transact(db: Any, steps: list[list[Any]], abort: bool, pause_ms: float) -> t
         for f, key, *value in steps:
             if f == "r":
                 reads.append(get(db, key))
+            elif f == "scan":
+                reads.append(scan(db, *key))
             else:
                 if random.random() < args.savepoints:
                     run(db, "SAVEPOINT s")
@@ -174,6 +192,23 @@ def transact(db: Any, steps: list[list[Any]], abort: bool, pause_ms: float) -> t
         with suppress(Exception):
             run(db, "ROLLBACK")
             failed = failed or bool(BUSY.search(str(error)))  # a busy COMMIT had left the transaction open
+        return 409 if failed else 500, {"error": str(error)}
+
+
+def connect_for_steps() -> Any:
+    db = connect()
+    if args.engine != "duckdb":
+        run(db, "PRAGMA busy_timeout=0")  # the lock's holder cannot go on meanwhile
+    return db
+
+
+def take_step(step: dict[str, Any]) -> tuple[int, Any]:
+    try:
+        return 200, sessions.run(**step)
+    except Exception as error:
+        report(step["f"], error)
+        may_commit = step["f"] == "commit" or not step["txn"]
+        failed = not may_commit or CONFLICT.search(str(error)) or BUSY.search(str(error))
         return 409 if failed else 500, {"error": str(error)}
 
 
@@ -201,6 +236,8 @@ class Handler(BaseHTTPRequestHandler):
     def route(self, body: str) -> tuple[int, Any]:
         if self.path == "/version":
             return 200, f"{args.engine} {engine_version}"
+        if self.path == "/table":
+            return step_thread.submit(take_step, json.loads(body)).result()
         if self.path == "/txn":
             self.db = self.db or connect()
             return transact(self.db, **json.loads(body))
@@ -245,6 +282,7 @@ def prepare() -> Any:
 
 engine_version, open_connection = load_engine()
 main_connection = prepare()
+sessions, step_thread = Sessions(connect_for_steps), ThreadPoolExecutor(1)
 host, port = args.address.rsplit(":", 1)
 ThreadingHTTPServer.request_queue_size = 128
 server = threading.Thread(target=ThreadingHTTPServer((host, int(port)), Handler).serve_forever)

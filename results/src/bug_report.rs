@@ -38,6 +38,22 @@ fn describe_secondary(evidence: &Evidence, kind: &str) -> Option<String> {
     }
 }
 
+/// The script of a failure of the workload `table`.
+pub fn script(evidence: &Evidence, kind: &str) -> Vec<String> {
+    let find = || {
+        let verdict = evidence.verdict.as_ref()?;
+        let (property, name) = kind.split_once(": ")?;
+        let finding = verdict.findings.iter().find(|one| one.property == property)?;
+        let index = verdict
+            .anomalies
+            .iter()
+            .filter(|one| one.property == property)
+            .position(|one| one.kind.name() == Some(name))?;
+        Some(counterexample::script_of(finding, finding.witnesses.get(index)?))
+    };
+    find().unwrap_or_default()
+}
+
 /// One line for each fault, on the clock of the history.
 pub fn fault_steps(evidence: &Evidence) -> Vec<String> {
     let seconds = |at: u64| at as f64 / 1e9;
@@ -127,7 +143,15 @@ fn write(
     let story = violation
         .map(|finding| counterexample::counterexample_lines(finding, test))
         .unwrap_or_default();
-    for line in story.iter().take(MAX_COUNTEREXAMPLE_LINES) {
+    let script = script(evidence, kind);
+    for line in &script {
+        writeln!(out, "    {line}")?;
+    }
+    for line in story
+        .iter()
+        .take(MAX_COUNTEREXAMPLE_LINES)
+        .filter(|_| script.is_empty())
+    {
         writeln!(out, "- {}", text(line))?;
     }
     // Indented code blocks, unlike fenced ones, cannot be closed by their content.

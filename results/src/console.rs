@@ -312,6 +312,9 @@ fn write_counterexample(
     for sentence in story.iter().take(20) {
         writeln!(out, "      {}", words::sanitize(sentence, 1_000))?;
     }
+    if story.len() > 20 {
+        writeln!(out, "      {}", paint.dim("… the report has the rest"))?;
+    }
     if let Some(order) = witness
         .orders
         .iter()

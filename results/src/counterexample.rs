@@ -1,8 +1,10 @@
 //! The text of a counterexample, shared by the terminal, JUnit, GitHub and the HTML report.
 
+use perjury_checker::Witness;
 use perjury_checker::verdict::StoryLine;
 use perjury_checker::words::{Timing, predicate};
 use perjury_checker::{Finding, Operation};
+use perjury_workloads::table;
 
 use crate::record::TestRecord;
 use crate::times::TimeFormat;
@@ -13,6 +15,10 @@ pub(crate) fn counterexample_lines(finding: &Finding, test: &TestRecord) -> Vec<
     let Some(witness) = finding.witnesses.first() else {
         return Vec::new();
     };
+    let script = script_of(finding, witness);
+    if !script.is_empty() {
+        return script;
+    }
     let alike = words::common_prefix_length(&witness.operations);
     let times = TimeFormat::for_witness(witness);
     let lines = witness.lines().map(|line| match line {
@@ -22,6 +28,15 @@ pub(crate) fn counterexample_lines(finding: &Finding, test: &TestRecord) -> Vec<
         StoryLine::Argument(sentence) => names::rename_processes(sentence, test),
     });
     lines.filter(|line| !finding.sentence.contains(line)).collect()
+}
+
+/// The script in a counterexample of the workload `table`. It precedes the explanation.
+pub(crate) fn script_of(finding: &Finding, witness: &Witness) -> Vec<String> {
+    let lines = witness.story.iter().filter(|_| finding.property == table::NAME);
+    lines
+        .map_while(|line| line.strip_prefix(table::SCRIPT_INDENT))
+        .map(|line| words::sanitize(line, usize::MAX))
+        .collect()
 }
 
 /// An operation as a sentence, with its id and invocation time.

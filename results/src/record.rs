@@ -80,6 +80,9 @@ pub struct TestRecord {
     pub maelstrom: bool,
     /// The fault plan.
     pub plan: Plan,
+    /// For the workload `table`: the steps to repeat, instead of random programs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<serde_json::Value>,
     /// The points at which the plan waits for the system. After the run, `plan` and `time_limit_ms` hold the actual times
     /// instead.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -8,7 +8,7 @@ use crate::options::Options;
 use crate::workload::Workload;
 use crate::{
     append, bank, cas, commit, counter, delete, kafka, lock, long_fork, maelstrom, once, orders, probe,
-    queue, register, set, transactions, transfers, view,
+    queue, register, scan, set, table, transactions, transfers, view,
 };
 
 /// Every workload but Maelstrom's, in the order of `list workloads`.
@@ -149,6 +149,53 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         make: |options| Box::new(long_fork::LongFork::new(options)),
     },
     NamedWorkload {
+        name: scan::SCAN,
+        about: "range reads among writes and deletes; detects missing and resurrected keys",
+        models: &["scan", "atomic-scan"],
+        needs: Needs::Operations(&["read", "write", "delete", scan::SCAN]),
+        guarantees: Guarantees::LINEARIZABILITY,
+        messaging: None,
+        make: |options| {
+            Box::new(scan::ScanWorkload::new(
+                scan::Claim::of_single_scans(options),
+                [].into(),
+                [].into(),
+                options,
+            ))
+        },
+    },
+    NamedWorkload {
+        name: scan::TXN_SCAN,
+        about: "transactions with range reads, writes and deletes; also detects phantoms and half-seen batches",
+        models: &["scan"],
+        needs: Needs::Operations(&["txn"]),
+        guarantees: Guarantees::LIST_TRANSACTIONS,
+        messaging: None,
+        make: |options| {
+            Box::new(scan::ScanWorkload::new(
+                scan::Claim::Isolation(options.isolation),
+                [].into(),
+                [].into(),
+                options,
+            ))
+        },
+    },
+    NamedWorkload {
+        name: table::NAME,
+        about: "several open transactions and cursors, one step at a time; each read has one right result",
+        models: &[],
+        needs: Needs::Operations(&[table::NAME]),
+        guarantees: Guarantees::LIST_TRANSACTIONS,
+        messaging: None,
+        make: |options| {
+            Box::new(table::TableWorkload::new(
+                table::Config::default(),
+                Vec::new(),
+                options,
+            ))
+        },
+    },
+    NamedWorkload {
         name: "queue",
         about: "enqueues unique messages, dequeues them and drains the queue; detects lost and unexpected messages",
         models: &["total-queue"],
@@ -228,6 +275,9 @@ pub const CATALOGUE: &[NamedWorkload] = &[
         make: |options| Box::new(transfers::TransfersWorkload::new(options)),
     },
 ];
+
+/// The workloads and operations that a system file has to declare. Released files may use these names for their own.
+pub const DECLARED: [&str; 4] = [scan::SCAN, scan::DELETE_RANGE, scan::TXN_SCAN, table::NAME];
 
 /// The rows of both tables.
 pub fn all() -> impl Iterator<Item = &'static NamedWorkload> {

@@ -39,8 +39,10 @@ pub mod probe;
 pub mod queue;
 pub mod recorded;
 pub mod register;
+pub mod scan;
 pub mod set;
 mod signature;
+pub mod table;
 pub mod transactions;
 pub mod transfers;
 pub mod view;
@@ -50,7 +52,7 @@ pub mod workload;
 #[path = "../../checker/tests/suite/size.rs"]
 mod size;
 
-pub use catalogue::{CATALOGUE, UnknownWorkload, all, build, find, guarantees_of};
+pub use catalogue::{CATALOGUE, DECLARED, UnknownWorkload, all, build, find, guarantees_of};
 pub use gap::{Gap, GapKind, WRONG_MODEL};
 pub use guarantee::Guarantee;
 pub use guarantees::{Guarantees, Properties, Property, Subject};
@@ -61,5 +63,5 @@ pub use perjury_checker::anomaly::{Anomaly, AnomalyKind};
 pub use signature::{crash_position, crash_signature, signature_of, signature_of_report};
 pub use workload::{
     Call, Coverage, CrashStateCounts, Failovers, FailpointCounts, FaultCounts, MAX_ROUND, MinimumCoverage,
-    OutcomeCounts, Rounds, Updates, Workload, is_write,
+    OutcomeCounts, Rounds, Steps, Updates, Workload, is_write,
 };

@@ -122,12 +122,12 @@ impl LoadOption {
         match self {
             Self::ValueSize => &["register", "cas", "delete", "append", "set", "txn-append", "txn-register", "queue"],
             Self::ColdKeys => &["register", "cas", "delete", "append", "set", "counter", "txn-append", "txn-register"],
-            Self::Deletes => &["cas", "watch"],
-            Self::Aborts | Self::TxnPause => &["txn-append", "txn-register", "bank", "long-fork"],
+            Self::Deletes => &["cas", "watch", "txn-register"],
+            Self::Aborts | Self::TxnPause => &["txn-append", "txn-register", "txn-scan", "bank", "long-fork"],
             // A lock or a message in delivery may belong to its connection.
             Self::Reconnects | Self::Pipeline => &[
                 "register", "cas", "delete", "append", "set", "counter", "txn-append", "txn-register", "bank", "long-fork",
-                "unique-ids",
+                "unique-ids", "scan", "txn-scan",
             ],
             Self::Bursts => &[
                 "register", "cas", "delete", "append", "set", "counter", "txn-append", "txn-register", "bank", "long-fork",

@@ -38,6 +38,8 @@ pub struct Options {
     pub load: Load,
     /// Whether the final reads cover all keys, and not only the newest.
     pub reads_all_keys: bool,
+    /// For `scan`: whether a range takes effect at one instant.
+    pub has_atomic_scans: bool,
 }
 
 impl Options {

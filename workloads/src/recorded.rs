@@ -7,9 +7,11 @@ use perjury_checker::judging::results::{Interpreted, Results, Tokens};
 use perjury_checker::messaging::{locks, logs, queues};
 use perjury_checker::models::ModelName;
 use perjury_checker::recorded::{finals, is_flagged};
+use perjury_checker::transactions::IsolationLevel;
 use perjury_checker::{Function, History, Operation, Options, Value};
 
 use crate::maelstrom::echo;
+use crate::scan::{self, Claim};
 
 /// A model with the name of a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,16 +38,22 @@ pub enum WorkloadModel {
     Fencing,
     /// Responses that repeat the request.
     Echo,
+    /// Ranges, which are linearizable for each key, or steps of transactions.
+    Scan,
+    /// Ranges that take effect at one instant.
+    AtomicScan,
 }
 
 use WorkloadModel::{
-    Broadcast, Echo, Fencing, GCounter, GSet, Kafka, Lock, PnCounter, SetFull, TotalQueue, Watch,
+    AtomicScan, Broadcast, Echo, Fencing, GCounter, GSet, Kafka, Lock, PnCounter, Scan, SetFull, TotalQueue,
+    Watch,
 };
 
 impl WorkloadModel {
     /// Every model.
-    pub const ALL: [WorkloadModel; 11] = [
-        Broadcast, GSet, SetFull, GCounter, PnCounter, Kafka, Watch, TotalQueue, Lock, Fencing, Echo,
+    pub const ALL: [WorkloadModel; 13] = [
+        Broadcast, GSet, SetFull, GCounter, PnCounter, Kafka, Watch, TotalQueue, Lock, Fencing, Echo, Scan,
+        AtomicScan,
     ];
 
     /// The name on the command line.
@@ -62,6 +70,8 @@ impl WorkloadModel {
             Lock => "lock",
             Fencing => "fencing",
             Echo => "echo",
+            Scan => "scan",
+            AtomicScan => "atomic-scan",
         }
     }
 
@@ -91,6 +101,10 @@ impl WorkloadModel {
                 "acquire, release: each token is unique, and higher than those returned before its request"
             }
             Echo => "echo: every response repeats its request",
+            Scan => {
+                "read, write, delete, scan, delete_range: each key is linearizable; in transactions, any isolation level"
+            }
+            AtomicScan => "like scan, and each range takes effect at one instant",
         }
     }
 
@@ -105,6 +119,7 @@ impl WorkloadModel {
             Lock | Fencing => ModelName::Mutex.functions(),
             TotalQueue => ModelName::UnorderedQueue.functions(),
             Echo => &["echo"],
+            Scan | AtomicScan => &["read", "write", "delete", "txn", scan::SCAN, scan::DELETE_RANGE],
         }
     }
 
@@ -126,6 +141,7 @@ impl WorkloadModel {
                 logs::WATCH | logs::FINAL_WATCH => Some(Watch),
                 _ => logs::uses_log(operation).then_some(Kafka),
             })
+            .or_else(|| scan::has_ranges(history).then_some(Scan))
             .or_else(|| locks::names_holders(history).then_some(Lock))
             .or_else(|| {
                 let is_counter = any(is_final_read) && any(is_addition) && any(reads_number);
@@ -135,7 +151,7 @@ impl WorkloadModel {
 
     /// Whether the model reads the results of updates by the common rules, which `--results` settles.
     pub fn interprets_results(self) -> bool {
-        !matches!(self, Kafka | Watch | Echo)
+        !matches!(self, Kafka | Watch | Echo | Scan | AtomicScan)
     }
 
     /// Checks a history.
@@ -152,6 +168,13 @@ impl WorkloadModel {
             Lock => locks::check_inferred(history, options),
             Fencing => locks::fencing(history, budget),
             Echo => echo::check(history, budget).into(),
+            Scan if !choices.is_named => scan::check_undeclared(history, choices.isolation, options),
+            Scan => scan::check(
+                history,
+                scan::claim_of(history, choices.isolation, Claim::PerKey),
+                options,
+            ),
+            AtomicScan => scan::check(history, scan::claim_of(history, None, Claim::Atomic), options),
         };
         let tokens = match self {
             _ if !self.interprets_results() => return check(&reading.history),
@@ -173,4 +196,6 @@ pub struct Choices {
     pub initial: i64,
     /// What the results of updates mean.
     pub results: Option<Results>,
+    /// The level of transactions with ranges.
+    pub isolation: Option<IsolationLevel>,
 }

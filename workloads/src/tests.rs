@@ -92,7 +92,7 @@ fn a_key_is_replaced_after_its_share_of_operations() {
     // Skips workloads whose calls have no key, that have keys per client, or that keep their keys.
     let rotates_keys = |entry: &&NamedWorkload| {
         let of_clients = matches!(entry.name, "probe" | "probe-once" | "probe-add" | "view");
-        let keeps_keys = matches!(entry.name, "queue" | "watch" | "lock");
+        let keeps_keys = matches!(entry.name, "queue" | "watch" | "lock" | "scan" | "table");
         let has_keys = |call: &Call| call.f != Function::Txn && call.f.name() != crate::kafka::LOG_TXN;
         !of_clients && !keeps_keys && has_keys(&calls(entry.name, &Options::default(), 1)[0])
     };

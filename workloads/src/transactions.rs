@@ -22,7 +22,7 @@ use crate::common::{self, ValueGenerator, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::workload::{Call, MinimumCoverage, Workload};
-use crate::{Gap, GapKind};
+use crate::{Gap, GapKind, scan};
 
 const KEYS: usize = 3;
 /// The number of steps on a key before a fresh one replaces it, which keeps lists short.
@@ -44,6 +44,8 @@ pub struct TransactionsWorkload {
     values: ValueGenerator,
     length: u32,
     reads: u32,
+    /// The share of writes that are deletes, in thousandths.
+    deletes: u32,
     isolation: IsolationLevel,
     convergence: Option<Duration>,
     /// The committed appends to each key; kept only if final reads may be repeated.
@@ -67,6 +69,7 @@ impl TransactionsWorkload {
             values: ValueGenerator::new(None),
             length: options.txn_length.unwrap_or(LENGTH).max(1),
             reads: options.reads.unwrap_or(READS_PERCENT),
+            deletes: 0,
             isolation: options.isolation,
             convergence: options.convergence,
             committed: BTreeMap::new(),
@@ -79,6 +82,7 @@ impl TransactionsWorkload {
             model: TransactionModel::RwRegister,
             // Only appends can be shown to have reached every replica.
             convergence: None,
+            deletes: options.load.deletes.unwrap_or(0),
             ..TransactionsWorkload::append(options)
         }
     }
@@ -159,18 +163,22 @@ impl Workload for TransactionsWorkload {
 
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         let length = rng.random_range(1..=self.length);
-        let steps = (0..length).map(|_| {
+        let steps = (0..length).flat_map(|_| {
             let (slot, key, _) = self.keys.draw(rng);
             if chance_percent(rng, self.reads) {
                 self.keys.note_read(slot);
-                return step("r", &key, Value::Nil);
+                return vec![step("r", &key, Value::Nil)];
+            }
+            if self.deletes > 0 && rng.random_ratio(self.deletes, 1000) {
+                // The read shows whether there was anything to delete.
+                return ["r", "delete"].map(|f| step(f, &key, Value::Nil)).into();
             }
             let value = Value::Int(self.values.next(rng));
             let f = match self.model {
                 TransactionModel::RwRegister => "w",
                 _ => "append",
             };
-            step(f, &key, value)
+            vec![step(f, &key, value)]
         });
         transaction_call(steps.collect())
     }
@@ -206,6 +214,17 @@ impl Workload for TransactionsWorkload {
     }
 
     fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        if history
+            .operations
+            .iter()
+            .any(|one| steps_named("delete", &one.argument).next().is_some())
+        {
+            return vec![scan::check(
+                history,
+                scan::Claim::Isolation(self.isolation),
+                options,
+            )];
+        }
         let mut findings = vec![self.model.classify(history, self.isolation, &options.budget)];
         if let Some(convergence) = self.convergence {
             findings.extend(
@@ -216,7 +235,7 @@ impl Workload for TransactionsWorkload {
     }
 
     fn online_checker(&self) -> Option<Box<dyn Watch>> {
-        Some(Box::new(Online::at(self.isolation)))
+        (self.deletes == 0).then(|| Box::new(Online::at(self.isolation)) as Box<dyn Watch>)
     }
 
     fn coverage_gap(&self, history: &History) -> Option<Gap> {
@@ -225,7 +244,8 @@ impl Workload for TransactionsWorkload {
 
     fn detects_holes(&self) -> bool {
         // A lost update looks like a hole.
-        keeps_every_write(self.isolation)
+        self.deletes == 0
+            && keeps_every_write(self.isolation)
             && (self.model == TransactionModel::ListAppend || self.isolation.order() == Order::Realtime)
     }
 

@@ -57,7 +57,7 @@ pub fn is_write(f: &Function, argument: &Value) -> bool {
 }
 
 fn is_read(word: &Value) -> bool {
-    matches!(word, Value::Text(name) if matches!(&**name, "read" | "r"))
+    matches!(word, Value::Text(name) if matches!(&**name, "read" | "r" | "scan"))
 }
 
 /// Which operations write. By default, that follows from their names.
@@ -112,6 +112,15 @@ pub trait Rounds {
     fn can_run_out(&self) -> bool;
 }
 
+/// A workload that has one call in flight at a time.
+pub trait Steps {
+    /// The next call, once the last one has completed.
+    fn next_step(&mut self, rng: &mut ChaCha8Rng) -> Call;
+
+    /// The call that ends all open transactions.
+    fn closing_step(&self) -> Call;
+}
+
 /// A generator of operations, with the checkers for the resulting history. It is deterministic: the same seed and the same
 /// completions in the same order give the same calls.
 pub trait Workload: Send {
@@ -123,6 +132,11 @@ pub trait Workload: Send {
 
     /// Set if the main phase has rounds instead of single calls.
     fn rounds(&mut self) -> Option<&mut dyn Rounds> {
+        None
+    }
+
+    /// Set if the main phase has steps. [`Workload::next`] then gives writes that are not part of the history.
+    fn steps(&mut self) -> Option<&mut dyn Steps> {
         None
     }
 

@@ -31,7 +31,7 @@ pub(crate) fn find_field<'v>(map: &'v Value, wanted: &str) -> Option<&'v Value> 
 }
 
 /// The operations of each key, in the order of their invocation.
-pub(crate) fn by_key(history: &History) -> BTreeMap<Option<&Key>, Vec<&Operation>> {
+pub fn by_key(history: &History) -> BTreeMap<Option<&Key>, Vec<&Operation>> {
     let mut keys: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for operation in &history.operations {
         keys.entry(operation.key.as_ref()).or_default().push(operation);

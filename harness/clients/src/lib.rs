@@ -8,3 +8,4 @@ pub mod message;
 pub mod preview;
 pub mod protocol;
 mod purpose;
+pub mod statements;

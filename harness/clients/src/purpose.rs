@@ -1,7 +1,7 @@
 //! What a request is for.
 
 use perjury_system_file::SystemFile;
-use perjury_workloads::operations::{self, Kind};
+use perjury_workloads::operations::Kind;
 
 /// Why a request was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl Purpose {
             };
         }
         let mut finals = system_file.workloads.iter().flat_map(|table| &table.finals);
-        match operations::find(f).map(|row| row.kind) {
+        match system_file.built_in_operation(f).map(|row| row.kind) {
             Some(Kind::Read) => Purpose::Read,
             Some(Kind::Watch) => Purpose::Watch,
             Some(Kind::Write) => Purpose::Write,

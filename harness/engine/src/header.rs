@@ -32,6 +32,8 @@ pub(crate) struct Header {
     convergence_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     settle_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    atomic_scans: bool,
 }
 
 impl Header {
@@ -42,6 +44,11 @@ impl Header {
         }
         let workload = perjury_workloads::find(&record.workload)?;
         let options = checks::workload_options(environment, record).ok()?;
+        if perjury_workloads::DECLARED.contains(&workload.name)
+            && environment.workload(record, options).ok()?.name() != workload.name
+        {
+            return None;
+        }
         let properties = Property::ALL
             .into_iter()
             .filter(|one| options.properties.has(*one));
@@ -55,6 +62,7 @@ impl Header {
                 .then(|| options.isolation.name().to_owned()),
             properties: properties.filter(|one| one.workload() == workload.name).collect(),
             convergence_ms: options.convergence.map(|time| time.as_millis() as u64),
+            atomic_scans: options.has_atomic_scans,
             settle_ms: Some(options.agrees_within_ms).filter(|time| *time > 0),
         };
         serde_json::to_string(&header).ok()
@@ -66,6 +74,7 @@ impl Header {
         let isolation = self.isolation.as_deref().map(str::parse).transpose();
         let options = Options {
             promise: self.consistency,
+            has_atomic_scans: self.atomic_scans,
             isolation: isolation.map_err(|error| format!("{error}"))?.unwrap_or_default(),
             properties: self.properties.iter().copied().collect(),
             convergence: self

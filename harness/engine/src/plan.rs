@@ -51,7 +51,7 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
     let Timing { paced, time_limit_ms } = match &spec.plan {
         Some(file) => {
             let plan;
-            (plan, needs_leader) = read_plan(file, nodes)?;
+            (plan, needs_leader, record.program) = read_plan(file, nodes)?;
             Timing::of_file(plan, spec, external)
         }
         None => {
@@ -169,13 +169,15 @@ pub fn never_planned(record: &TestRecord) -> Vec<&str> {
 }
 
 /// Reads a plan, or the plan in a run's `test.json`. Also returns whether it needs to know the leader.
-fn read_plan(file: &Path, nodes: u16) -> Result<(Plan, bool)> {
+fn read_plan(file: &Path, nodes: u16) -> Result<(Plan, bool, Option<serde_json::Value>)> {
     let usage = |problem: String| Error::Usage(format!("{}: {problem}", file.display()));
     let text = std::fs::read_to_string(file).map_err(|error| usage(error.to_string()))?;
     let text = text.trim_start_matches('\u{feff}');
-    let json: serde_json::Value = serde_json::from_str(text).map_err(|error| usage(error.to_string()))?;
+    let mut json: serde_json::Value = serde_json::from_str(text).map_err(|error| usage(error.to_string()))?;
+    let program = json.as_object_mut().and_then(|fields| fields.remove("program"));
     let plan = match json.get("plan") {
         Some(plan) => plan.to_string(),
+        None if program.is_some() => json.to_string(),
         None => text.to_owned(),
     };
     let plan = Plan::parse(&plan, nodes).map_err(|error| usage(error.to_string()))?;
@@ -184,7 +186,7 @@ fn read_plan(file: &Path, nodes: u16) -> Result<(Plan, bool)> {
         Some(_) => json["awaits_leader"] == true,
         None => plan.faults().any(|(_, fault)| fault.targets_leader()),
     };
-    Ok((plan, needs_leader))
+    Ok((plan, needs_leader, program))
 }
 
 /// The spec with the defaults that planning chose, which could be different on another day or in another version.

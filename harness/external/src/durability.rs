@@ -1,10 +1,14 @@
 //! `durability = "prefix"`: the tests in which a power failure's permitted loss can be told from a violation.
 
+use crate::crash_states::faults::restricted_sort;
+
 use perjury_engine::{Error, Result, UnsupportedFaults};
+use perjury_nemesis::ExternalSort;
 use perjury_nemesis::faults::failpoint::Effect;
 use perjury_nemesis::faults::power_failure;
 use perjury_nemesis::{Fault, FaultSort, Nemesis, Situation};
 use perjury_results::{TestRecord, implied_promise};
+use perjury_runner::PermittedLoss;
 use perjury_workloads::Options;
 
 use perjury_system_file::SystemFile;
@@ -55,11 +59,41 @@ pub(super) fn unsupported_faults(
 }
 
 fn fault_obstacle(system_file: &SystemFile, record: &TestRecord, sort: FaultSort) -> Option<String> {
+    if system_file.losses.includes_kills && !power_failure::ALL.contains(&sort) {
+        return kill_obstacle(system_file, record, sort);
+    }
     if !system_file.has_prefix_durability || !power_failure::ALL.contains(&sort) {
         return None;
     }
     // A node restarts within that fault, so the history does not show which writes came before the failure.
     test_obstacle(system_file, record).or_else(|| sort.failpoint().map(|_| UNKNOWN_INSTANT.to_owned()))
+}
+
+/// Why a kind of fault cannot be checked if kills may lose writes.
+fn kill_obstacle(system_file: &SystemFile, record: &TestRecord, sort: FaultSort) -> Option<String> {
+    let may_end_process = match sort {
+        FaultSort::Kill if record.nodes == 1 => return test_obstacle(system_file, record),
+        FaultSort::External(ExternalSort::LoseResponses(())) => false,
+        FaultSort::External(ExternalSort::Failpoint(effect)) => {
+            !matches!(effect, Effect::Hold | Effect::FileDelay)
+        }
+        FaultSort::External(ExternalSort::Defined(name)) => system_file
+            .faults
+            .iter()
+            .any(|own| own.name == name && (own.stopped || own.crashes)),
+        FaultSort::Kill | FaultSort::DiskFull | FaultSort::Membership | FaultSort::External(_) => true,
+        _ => false,
+    };
+    may_end_process.then(|| "with kill_loses_writes, only a power failure, a crash state or the kill of a single node can end a process".to_owned())
+}
+
+pub(super) fn permitted_loss(system_file: &SystemFile) -> PermittedLoss {
+    let losses = system_file.losses;
+    PermittedLoss {
+        max_ms: losses.max.map(|max| max.as_millis() as u64),
+        includes_kills: losses.includes_kills,
+        includes_survivors: losses.includes_kills && (losses.keeps_page_cache || system_file.shared_disk),
+    }
 }
 
 /// Rejects a test with a power failure that cannot be checked.
@@ -72,7 +106,7 @@ pub(super) fn validate(system_file: &SystemFile, record: &TestRecord) -> Result<
         {
             Some(UNKNOWN_INSTANT.to_owned())
         } else if !perjury_runner::cuts_power(&resolved) {
-            None
+            fault_obstacle(system_file, record, restricted_sort(fault)?)
         } else if resolved.nodes()?.len() < usize::from(record.nodes) {
             Some("with durability = \"prefix\", its target must list all nodes".to_owned())
         } else {

@@ -6,6 +6,7 @@ mod checker;
 pub mod crash_states;
 pub mod credentials;
 pub mod data_paths;
+mod declared;
 pub mod driver;
 mod durability;
 pub mod environment;

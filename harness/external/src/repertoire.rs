@@ -6,7 +6,7 @@ use perjury_results::TestRecord;
 
 use super::environment::{ExternalCluster, ExternalConfig, missing_operations};
 use super::try_system::{Report, Trial};
-use super::{durability, feasible, workloads};
+use super::{declared, durability, feasible, workloads};
 use perjury_system_file::SystemFile;
 
 /// The operations in a driver's hello. The driver is started for that, without the cluster.
@@ -58,7 +58,10 @@ fn supports_step(
 
 /// The workloads that the file allows and that can check the expected guarantee, strictest first.
 fn candidates(system_file: &SystemFile, expected: Expectation) -> Vec<&str> {
-    let names = workloads::USUAL.into_iter().chain(system_file.own_workloads());
+    let names = workloads::USUAL
+        .into_iter()
+        .filter(|name| system_file.own_workload(name).is_none())
+        .chain(system_file.own_workloads());
     let is_usable = |name: &&str| {
         workloads::serves_workload(system_file, name)
             && workloads::choose_workload(system_file, Some(name), expected).is_ok()
@@ -111,6 +114,18 @@ pub fn workloads(
         let operations = driver_operations(system_file, nodes, network, events)?;
         names.retain(|name| missing_operations(&operations, system_file, name).is_empty());
     }
+    let most = system_file
+        .hunt
+        .nodes
+        .last()
+        .map_or(nodes, |most| nodes.max(*most));
+    let promise = system_file
+        .promise
+        .unwrap_or_else(|| perjury_results::implied_promise(system_file.isolation));
+    if let Some(why) = declared::table_obstacle(system_file, system_file.isolation, promise, most) {
+        events.note(format_args!("leaving out table: {why}"));
+        names.retain(|name| !declared::is_table(system_file, name));
+    }
     // `cas` also reads and writes.
     if names.contains(&"cas") {
         names.retain(|name| *name != "register");
@@ -136,7 +151,11 @@ pub fn workloads(
     }
     let checks_durability = |name: &&str| durability::workload_obstacle(system_file, name).is_none();
     if names.iter().any(checks_durability) {
-        names.retain(checks_durability);
+        // A hunt gives ranges only to runs without crashes then.
+        names.retain(|name| {
+            checks_durability(name)
+                || perjury_workloads::DECLARED.contains(name) && system_file.own_workload(name).is_none()
+        });
     }
     if names.is_empty() {
         return Err(Error::Usage(format!(

@@ -5,15 +5,16 @@ use std::sync::Arc;
 use perjury_checker::quorum::Promise;
 use perjury_engine::{Error, Expectation, Result, validate_isolation};
 use perjury_model::ModelWorkload;
-use perjury_results::implied_promise;
+use perjury_results::{TestRecord, implied_promise};
 use perjury_verdict::words::plural;
 use perjury_workloads::defined::DefinedWorkload;
 use perjury_workloads::{Guarantees, Needs, Options, Property, UnknownWorkload, Workload, guarantees_of};
 
+use crate::declared;
 use perjury_system_file::{OPERATIONS, SystemFile, required_keys};
 
 /// The candidates for the default workload, strictest first.
-pub const USUAL: [&str; 13] = [
+pub const USUAL: [&str; 16] = [
     "txn-append",
     "cas",
     "register",
@@ -27,6 +28,9 @@ pub const USUAL: [&str; 13] = [
     "watch",
     "lock",
     "unique-ids",
+    "table",
+    "txn-scan",
+    "scan",
 ];
 
 /// The most keys that a test uses by default if they cannot be replaced.
@@ -37,13 +41,21 @@ pub fn serves_workload(system_file: &SystemFile, workload: &str) -> bool {
     let operations = &system_file.clients.operations;
     let asked = system_file.operations_of(workload);
     !asked.is_empty()
+        && declared::missing_declaration(system_file, workload).is_none()
         && (system_file.model(workload).is_some()
             || asked.iter().all(|key| system_file.modelled(key).is_none()))
-        && (system_file.clients.has_driver() || asked.iter().all(|key| operations.contains_key(*key)))
+        && (system_file.clients.has_driver()
+            || declared::is_table(system_file, workload)
+            || asked.iter().all(|key| operations.contains_key(*key)))
 }
 
 /// Builds a built-in workload, or one that the file defines.
-pub(crate) fn build(system_file: &SystemFile, name: &str, mut options: Options) -> Result<Box<dyn Workload>> {
+pub(crate) fn build(
+    system_file: &SystemFile,
+    record: &TestRecord,
+    mut options: Options,
+) -> Result<Box<dyn Workload>> {
+    let name = &*record.workload;
     if let Some(model) = system_file.model(name) {
         return Ok(Box::new(ModelWorkload::new(
             Arc::clone(model),
@@ -57,6 +69,9 @@ pub(crate) fn build(system_file: &SystemFile, name: &str, mut options: Options) 
             &table.finals,
             &options,
         )));
+    }
+    if let Some(workload) = declared::build(system_file, record, &options)? {
+        return Ok(workload);
     }
     if let Some((_, count)) = system_file.key_limit(name) {
         options.keys = Some(options.keys.unwrap_or(LIMITED_KEYS).min(count));
@@ -85,6 +100,15 @@ pub fn choose_workload<'a>(
     expected: Expectation,
 ) -> Result<&'a str> {
     let name = find_workload(system_file, given, expected)?;
+    if declared::is_table(system_file, name) {
+        let level = expected.isolation.or(system_file.isolation);
+        let promise = expected
+            .registers
+            .or(system_file.promise)
+            .unwrap_or_else(|| implied_promise(level));
+        return declared::table_obstacle(system_file, level, promise, 1)
+            .map_or(Ok(name), |why| Err(Error::Usage(why)));
+    }
     if expected.registers.is_none() || guarantees_of(name) != Guarantees::MESSAGING {
         return Ok(name);
     }
@@ -150,6 +174,12 @@ fn find_workload<'a>(
     if perjury_workloads::find(name).is_some_and(|row| row.needs == Needs::MaelstromNode) {
         return Err(Error::Usage(format!(
             "the workload {name} needs a Maelstrom node (--maelstrom); neither a system file nor a driver can express its operations"
+        )));
+    }
+    if let Some(missing) = declared::missing_declaration(system_file, name) {
+        return Err(Error::Usage(format!(
+            "{}: the workload {name} needs {missing}",
+            system_file.file
         )));
     }
     if let Some(level) = isolation.filter(|_| guarantees_of(name).transactional) {

@@ -45,7 +45,7 @@ pub use checkpoint::{Checkpoint, CreatedObject};
 pub use faults::{CRASH_FAULT_ID, cuts_power};
 pub use finished::FinishedTest;
 pub use fresh_keys::trial::VALUES as TRIAL_VALUES;
-pub use options::{External, Failover, Lull, Options, OptionsError, Traffic};
+pub use options::{External, Failover, Lull, Options, OptionsError, PermittedLoss, Traffic};
 pub use perjury_verdict::{
     Availability, Failure, Fate, HarnessError, HarnessErrorKind, Message, Messages, MissedFailover,
     ObservedFailover, Outage, Recovery, RecoveryEvidence, Summary, exit,

@@ -83,6 +83,17 @@ pub struct Traffic {
     pub deletes: bool,
 }
 
+/// What a system with prefix durability may lose.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PermittedLoss {
+    /// The age of the oldest write, in milliseconds.
+    pub max_ms: Option<u64>,
+    /// Whether a kill may lose writes too.
+    pub includes_kills: bool,
+    /// Whether a write that has survived one such fault may be lost in the next.
+    pub includes_survivors: bool,
+}
+
 /// What is known of an external system. Its followers may reject requests, and its replicas may lag.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct External {
@@ -150,6 +161,9 @@ pub struct External {
     /// Whether a power failure may lose the latest writes.
     #[serde(default)]
     pub has_prefix_durability: bool,
+    /// The limits of that loss.
+    #[serde(default)]
+    pub losses: PermittedLoss,
 }
 
 /// How long a system takes to replace its leader, according to its system file.

@@ -179,6 +179,15 @@ impl HistoryRecorder {
         out: &mut Vec<Action>,
     ) {
         let event = Event {
+            error: error.map(Arc::from),
+            ..self.nemesis_event(now_ns, kind, f, description)
+        };
+        self.copy_nemesis(event, out);
+    }
+
+    /// An event of the nemesis with the next index.
+    pub(crate) fn nemesis_event(&self, now_ns: u64, kind: EventKind, f: &str, description: &str) -> Event {
+        Event {
             index: self.next_index,
             time: now_ns,
             process: Process::Nemesis,
@@ -187,12 +196,11 @@ impl HistoryRecorder {
             f: Function::from(Arc::<str>::from(f)),
             key: None,
             value: Value::from(description),
-            error: error.map(Arc::from),
+            error: None,
             observed: None,
             version: None,
             quorum: None,
-        };
-        self.copy_nemesis(event, out);
+        }
     }
 
     /// Records an event of the nemesis that has the next index.

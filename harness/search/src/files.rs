@@ -5,6 +5,7 @@ use std::path::Path;
 
 use perjury_engine::{Error, Result};
 use perjury_nemesis::Plan;
+use perjury_workloads::table::Step;
 
 /// Writes a file. An existing one keeps its contents if that fails.
 ///
@@ -24,11 +25,29 @@ pub fn replace_file(path: &Path, content: &[u8]) -> Result<()> {
 }
 
 /// The plan with one step on each line.
-pub(crate) fn plan_json(plan: &Plan) -> Result<String> {
+pub(crate) fn plan_json(plan: &Plan, program: &[Step]) -> Result<String> {
     let lines = plan
         .steps
         .iter()
         .map(|step| Ok(format!("\n  {}", serde_json::to_string(step)?)));
     let lines = lines.collect::<std::io::Result<Vec<_>>>()?;
-    Ok(format!("{{\"steps\": [{}\n]}}\n", lines.join(",")))
+    Ok(format!(
+        "{{\"steps\": [{}\n]{}}}\n",
+        lines.join(","),
+        program_json(program)
+    ))
+}
+
+/// The key `program` after a comma, with one step on each line; nothing if there are none.
+pub(crate) fn program_json(program: &[Step]) -> String {
+    let lines = Vec::from_iter(
+        program
+            .iter()
+            .map(|step| format!("\n  {}", serde_json::json!(step.fields()))),
+    );
+    if lines.is_empty() {
+        String::new()
+    } else {
+        format!(",\n\"program\": [{}\n]", lines.join(","))
+    }
 }

@@ -193,13 +193,20 @@ impl Validator<'_> {
             };
             self.check_expression(key, expression.as_ref(), 0, more);
         }
-        if needs_client && clients.driver.is_none() && clients.operations.is_empty() {
+        if needs_client
+            && clients.driver.is_none()
+            && clients.operations.is_empty()
+            && system_file.table.is_none()
+        {
             let what = "[client] defines no operations\n\
                 hint: add under [client]:\n  read  = \"GET /kv/{{ key }}\"\n  write = \"PUT /kv/{{ key }} {{ value }}\"";
             self.add_problem(None, what.to_owned());
         }
         self.check_tables(&mut used);
         self.check_hunt();
+        self.check_scans();
+        self.check_losses();
+        self.check_programs(&mut used);
         self.check_stores();
         self.check_idempotent();
         if let Err(problem) = system_file.check_fixed_ports(system_file.nodes()) {

@@ -96,7 +96,7 @@ impl Validator<'_> {
             action.text.line,
             &[&["key"], &kept[..]].concat(),
         );
-        let asked = perjury_workloads::operations::find(key);
+        let asked = self.system_file.built_in_operation(key);
         let mut names = asked.map_or(vec!["value"], |row| row.names.to_vec());
         names.extend([PROCESS, SEQUENCE]);
         names.extend(&kept);
@@ -183,11 +183,11 @@ impl Validator<'_> {
         for value in &clients.from_setup {
             let name = value.name.as_str();
             self.check_meaning(name, Some(&value.expression), value.line);
-            let mut reserved = OPERATIONS.iter().map(|row| row.names).chain([
-                CLIENT_NAMES,
-                NODE_NAMES,
-                &["password", "leader", ABORT, PAUSE_MS],
-            ]);
+            let mut reserved = OPERATIONS
+                .iter()
+                .filter(|row| !perjury_workloads::DECLARED.contains(&row.key))
+                .map(|row| row.names)
+                .chain([CLIENT_NAMES, NODE_NAMES, &["password", "leader", ABORT, PAUSE_MS]]);
             let is_identifier = name.starts_with(char::is_alphabetic)
                 && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
             let what = if !has_setup {

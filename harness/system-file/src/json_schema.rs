@@ -94,6 +94,13 @@ pub fn schema() -> Value {
     membership["description"] = "How nodes leave and join, for `--nemesis membership`.".into();
     let mut hunt = table(HUNT, &[]);
     hunt["description"] = "What `perjury hunt` varies, leaves out and already knows.".into();
+    let (mut scan, mut programs) = (
+        table(crate::scans::SCAN_KEYS, &["atomic"]),
+        table(crate::programs::TABLE_KEYS, &[]),
+    );
+    scan["description"] = "What ranges can do, for the workloads `scan` and `txn-scan`.".into();
+    programs["description"] = "The steps of the workload `table`.".into();
+    top.extend([("scan".to_owned(), scan), ("table".to_owned(), programs)]);
     let (mut model, mut modelled) = (table(MODEL, &["state"]), table(MODEL_OPERATION, &[]));
     modelled["description"] =
         "An operation of a model. Its expressions see the state before the call.".into();

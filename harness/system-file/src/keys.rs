@@ -187,6 +187,24 @@ pub(super) const NODE: &[Key] = &[
         example: r#""prefix""#,
     },
     Key {
+        name: "max_loss",
+        kind: Kind::String,
+        about: "With `prefix`: a write has to survive once the system has served for this long without a fault. Default: no bound.",
+        example: r#""3s""#,
+    },
+    Key {
+        name: "kill_loses_writes",
+        kind: Kind::Boolean,
+        about: "With `prefix`: whether a kill may lose the latest writes too, as with a buffered log. Default: false.",
+        example: "true",
+    },
+    Key {
+        name: "keep_page_cache",
+        kind: Kind::Boolean,
+        about: "Whether a power failure can still lose the data that an earlier process of the node did not sync, as on Linux. Default: false.",
+        example: "true",
+    },
+    Key {
         name: "durable_setup",
         kind: Kind::Boolean,
         about: "Whether everything written before the clients start survives a simulated power failure. Default: false.",
@@ -499,6 +517,18 @@ pub(super) const CLIENT: &[Key] = &[
         example: r#"["add"]"#,
     },
     Key {
+        name: "txn_steps",
+        kind: Kind::OneOrMore,
+        about: "The further steps that `txn` supports: any of `delete`, `scan` and `delete_range`.",
+        example: r#"["delete"]"#,
+    },
+    Key {
+        name: "watch_deletes",
+        kind: Kind::Boolean,
+        about: "Whether `watch` reports a delete as an event without a value, so that hunts send deletes. Default: false.",
+        example: "true",
+    },
+    Key {
         name: "promises",
         kind: Kind::Guarantees,
         about: "A consistency model, an isolation level, and any of `exactly-once`, `fifo`, `mutex` and `fencing`. Default: linearizable, strict-serializable and mutex.",
@@ -597,8 +627,10 @@ mod tests {
             .map(|one| format!("{} = {}\n", one.key, one.example))
             .collect();
         let text = format!(
-            "{}[hunt]\n{}[node]\n{}[fault.x]\n{}[membership]\n{}[workload.x]\n{}[client]\n{}{operations}",
+            "{}[scan]\n{}[table]\n{}[hunt]\n{}[node]\n{}[fault.x]\n{}[membership]\n{}[workload.x]\n{}[client]\n{}{operations}",
             lines(TOP),
+            lines(crate::scans::SCAN_KEYS),
+            lines(crate::programs::TABLE_KEYS),
             lines(HUNT),
             lines(NODE),
             lines(FAULT),

@@ -22,15 +22,18 @@ mod idempotent;
 mod json_schema;
 mod keys;
 mod launch;
+mod losses;
 mod objects;
 mod operations;
 pub mod padding;
 mod parts;
 mod placement;
+mod programs;
 mod protocol_keys;
 mod read;
 mod read_client;
 mod read_tables;
+mod scans;
 pub mod shipped;
 mod stores;
 pub mod syntax;
@@ -248,6 +251,10 @@ pub struct ClientTable {
     pub driver: Option<LocatedTemplate>,
     /// Whether that program accepts padded values.
     pub pads: bool,
+    /// The further steps of `txn`.
+    pub txn_steps: BTreeSet<perjury_workloads::scan::TxnStep>,
+    /// Whether `watch` reports deletes.
+    pub watches_deletes: bool,
     /// The operations in its hello, if it was started to find them.
     pub driver_operations: Vec<String>,
     /// Requests that are sent once through the client protocol.
@@ -326,6 +333,8 @@ pub struct SystemFile {
     pub durable_setup: bool,
     /// Whether a power failure may lose the latest writes.
     pub has_prefix_durability: bool,
+    /// What else the file says about crashes.
+    pub losses: losses::Losses,
     /// Whether the store holds only the workload's ordinary keys.
     pub has_fixed_keys: bool,
     /// Whether disk faults cover the shared directory, instead of those of the nodes.
@@ -354,6 +363,10 @@ pub struct SystemFile {
     pub clients: ClientTable,
     /// The `[hunt]` table.
     pub hunt: HuntTable,
+    /// The `[scan]` table.
+    pub scan: Option<scans::ScanTable>,
+    /// The `[table]` table.
+    pub table: Option<programs::ProgramTable>,
     /// Where nodes run.
     pub placement: Placement,
     /// The settings given by `--set`.
@@ -485,6 +498,19 @@ impl SystemFile {
         self.workloads
             .iter()
             .find(|table| table.name == name && !table.operations.is_empty())
+    }
+
+    /// The row of a built-in operation, unless the file has given its name another meaning.
+    pub fn built_in_operation(
+        &self,
+        key: &str,
+    ) -> Option<&'static perjury_workloads::operations::OperationTemplate> {
+        let is_own = || {
+            self.own_workloads()
+                .any(|name| self.operations_of(name).contains(&key))
+        };
+        perjury_workloads::operations::find(key)
+            .filter(|_| !(perjury_workloads::DECLARED.contains(&key) && is_own()))
     }
 
     /// The names of the workloads that the file defines, beginning with its models.

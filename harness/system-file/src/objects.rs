@@ -94,7 +94,8 @@ impl SystemFile {
     /// An operation of a workload that distinguishes only the first few keys, and their number. A further key would share its data
     /// with an earlier one.
     pub fn key_limit(&self, workload: &str) -> Option<(&str, usize)> {
-        let row = perjury_workloads::find(workload);
+        let row =
+            perjury_workloads::find(workload).filter(|row| !perjury_workloads::DECLARED.contains(&row.name));
         let has_plain_keys = row.is_some_and(|row| row.messaging.is_none() && !row.guarantees.transactional);
         if self.clients.has_driver() || !has_plain_keys && self.model(workload).is_none() {
             return None;

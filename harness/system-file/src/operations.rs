@@ -18,7 +18,7 @@ pub fn key_of<'f>(workload: &str, f: &'f Function) -> &'f str {
 
 /// Whether the expression of this key says yes or no, instead of returning data.
 pub(super) fn has_condition(key: &str) -> bool {
-    match operations::find(key) {
+    match operations::find(key).filter(|_| !perjury_workloads::DECLARED.contains(&key)) {
         Some(row) => !matches!(row.kind, Kind::Read | Kind::Watch | Kind::Txn | Kind::Call),
         None => matches!(key, "ok" | "fail" | "refused" | "ready" | "integrity"),
     }

@@ -68,6 +68,7 @@ pub(super) struct SystemFileReader<'t> {
     failover: Failover,
     durable_setup: bool,
     has_prefix_durability: bool,
+    losses: crate::losses::Losses,
     has_fixed_keys: bool,
     shared_disk: bool,
     localhost: Option<bool>,
@@ -132,6 +133,7 @@ impl SystemFileReader<'_> {
         }
         let has_roles = table.contains_key("role");
         let (mut role_timeout, mut hunt) = (None, None);
+        let (mut scan, mut programs) = (None, None);
         for (key, item) in table {
             match &**key.get_ref() {
                 "about" => about = self.read_word(key, item)?,
@@ -151,6 +153,8 @@ impl SystemFileReader<'_> {
                 "fault" => faults = self.read_named(table, "fault", Self::read_fault),
                 "membership" => membership = self.read_membership(key, item),
                 "hunt" => hunt = self.read_hunt(key, item),
+                "scan" => scan = self.read_scan(key, item),
+                "table" => programs = self.read_programs(key, item),
                 "workload" | "model" => {}
                 _ => self.report_unknown_key(
                     key,
@@ -166,6 +170,8 @@ impl SystemFileReader<'_> {
                             "workload",
                             "model",
                             "hunt",
+                            "scan",
+                            "table",
                         ],
                     ]
                     .concat(),
@@ -202,6 +208,7 @@ impl SystemFileReader<'_> {
             // The loss of its tables would be legal, and leave nothing to test.
             durable_setup: self.durable_setup || self.has_prefix_durability,
             has_prefix_durability: self.has_prefix_durability,
+            losses: self.losses,
             has_fixed_keys: self.has_fixed_keys,
             shared_disk: self.shared_disk,
             localhost: self.localhost,
@@ -217,6 +224,8 @@ impl SystemFileReader<'_> {
             groups,
             clients,
             hunt: hunt.unwrap_or_default(),
+            scan,
+            table: programs,
             placement,
             settings: Default::default(),
         })
@@ -289,6 +298,9 @@ impl SystemFileReader<'_> {
             "failover" => self.read_failover(key, item),
             "max_outage" => self.max_outage = self.read_duration(key, item),
             "durability" => self.read_durability(key, item),
+            "max_loss" => self.losses.max = self.read_duration(key, item),
+            "kill_loses_writes" => self.losses.includes_kills |= self.read_flag(key, item),
+            "keep_page_cache" => self.losses.keeps_page_cache |= self.read_flag(key, item),
             "durable_setup" => self.durable_setup |= self.read_flag(key, item),
             "fixed_keys" => self.has_fixed_keys |= self.read_flag(key, item),
             "localhost" => self.localhost = Some(self.read_flag(key, item)),

@@ -75,6 +75,12 @@ impl SystemFileReader<'_> {
                         idempotent::operation(word, workloads, &modelled)
                     })
                 }
+                "txn_steps" if !operations.contains(&name) => {
+                    clients.txn_steps = self.read_choices(key, item)
+                }
+                "watch_deletes" if !operations.contains(&name) => {
+                    clients.watches_deletes = self.read_flag(key, item)
+                }
                 "promises" => promise = self.read_promises(key, item),
                 "headers" => clients.headers = self.read_headers(key, item),
                 "from_setup" => clients.from_setup = self.read_setup_values(key, item),

@@ -1,9 +1,12 @@
 //! Parses `[role.NAME]`, `[fault.NAME]`, `[membership]` and `[workload.NAME]`.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use perjury_nemesis::MAX_NODES;
 use perjury_nemesis::{FaultName, TargetClass};
+use perjury_workloads::DECLARED;
+use serde::de::DeserializeOwned;
 use toml::de::DeTable;
 
 use super::keys::{self, CLIENT, FAULT, MEMBERSHIP, WORKLOAD};
@@ -27,14 +30,28 @@ fn operation_name(word: &str) -> Result<String, String> {
         ));
     }
     // These have arguments of their own, or another meaning to the built-in driver. Released files may use the newer keys.
-    if perjury_workloads::operations::find(word).is_some_and(|row| row.has_special_arguments())
+    if perjury_workloads::operations::find(word)
+        .is_some_and(|row| row.has_special_arguments() && !DECLARED.contains(&word))
         || [ACCEPTS, ASK].contains(&word)
         || keys::names(CLIENT).contains(&word)
-            && !["idempotent", "renew_login", "create", "refused"].contains(&word)
+            && ![
+                "idempotent",
+                "renew_login",
+                "create",
+                "refused",
+                "txn_steps",
+                "watch_deletes",
+            ]
+            .contains(&word)
     {
         return Err(format!("the name {word:?} is reserved; choose another"));
     }
     Ok(word.to_owned())
+}
+
+/// Parses a word as a variant of an enum.
+pub(super) fn parse_choice<T: DeserializeOwned>(word: &str) -> Result<T, String> {
+    serde_json::from_value(word.into()).map_err(|error| error.to_string().replacen("variant", "word", 1))
 }
 
 fn command(key: &str, line: usize, source: &str) -> Result<LocatedTemplate, String> {
@@ -51,7 +68,13 @@ impl SystemFileReader<'_> {
         self.add_problem(Some(self.line_at(key.span().start)), what);
     }
 
-    fn require(&mut self, name: Key<'_, '_>, table: &DeTable<'_>, known: &[keys::Key], required: &str) {
+    pub(super) fn require(
+        &mut self,
+        name: Key<'_, '_>,
+        table: &DeTable<'_>,
+        known: &[keys::Key],
+        required: &str,
+    ) {
         if let Some(key) = known
             .iter()
             .find(|key| key.name == required && !table.contains_key(required))
@@ -294,6 +317,18 @@ impl SystemFileReader<'_> {
         })
     }
 
+    /// Reads a word or a list of words, which may be empty.
+    pub(super) fn read_choices<T: DeserializeOwned + Ord>(
+        &mut self,
+        key: Key<'_, '_>,
+        item: Item<'_, '_>,
+    ) -> BTreeSet<T> {
+        match item.get_ref().as_array().is_some_and(|items| items.is_empty()) {
+            true => BTreeSet::new(),
+            false => BTreeSet::from_iter(self.read_each(key, item, |_, _, word| parse_choice(word))),
+        }
+    }
+
     pub(super) fn read_workload(&mut self, name: Key<'_, '_>, table: &DeTable<'_>) -> Option<WorkloadTable> {
         let (mut operations, mut finals, mut check) = (Vec::new(), Vec::new(), Script::new());
         for (key, item) in table {
@@ -309,6 +344,7 @@ impl SystemFileReader<'_> {
             self.report(name, "`check` must be one command, on one line".to_owned());
         }
         if perjury_workloads::find(word).is_some()
+            && !(DECLARED.contains(&word) && table.contains_key("operations"))
             && (table.contains_key("operations") || table.contains_key("final"))
         {
             self.report(name, format!("{word} is a built-in workload, so its table can only have `check`\nhint: choose another name"));

@@ -10,10 +10,12 @@ mod commands;
 mod failpoints;
 mod fresh_keys;
 mod hunts;
+mod losses;
 mod models;
 mod needs;
 mod one_mount;
 mod plans;
+mod ranges;
 mod rates;
 mod restart_library;
 mod restart_site;
@@ -46,6 +48,8 @@ fn main() -> ExitCode {
     }
     let trials = clients::trials()
         .into_iter()
+        .chain(ranges::trials())
+        .chain(losses::trials())
         .chain(rows.map(Row::into_trial))
         .chain(fresh_keys::trials())
         .chain(restart_site::trials())

@@ -179,6 +179,8 @@ fn the_system_file_reference_is_the_schema() {
             &tables["model"]["additionalProperties"]["additionalProperties"],
         ),
         ("`[workload.NAME]`", &tables["workload"]),
+        ("`[scan]`", &tables["scan"]),
+        ("`[table]`", &tables["table"]),
         ("`[hunt]`", &tables["hunt"]),
     ] {
         let about = table["description"]

@@ -1,6 +1,8 @@
 //! The kinds of crashes, and the image that each leaves.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use rand::{RngExt as _, SeedableRng as _};
@@ -11,6 +13,7 @@ use crate::cache::{ALL, CachedFile};
 use crate::image::{FileId, Image, Name};
 use crate::journal::{Journal, Operation};
 use crate::replay::{Position, Replay};
+use crate::{Content, Record};
 use crate::{PAGE, SECTOR};
 
 /// The probabilities with which a page survives. Some bugs need all pages but one, others only one.
@@ -63,10 +66,7 @@ pub(crate) fn crash_with_pages(
     survives: &mut dyn FnMut(FileId, u64) -> Option<bool>,
 ) -> Outcome {
     let records = &journal.records[..journal.records.partition_point(|record| record.at <= at)];
-    let ended = BTreeSet::from_iter(records.iter().filter_map(|record| match record.operation {
-        Operation::SyncEnd(id) => Some(id),
-        _ => None,
-    }));
+    let ended = ended_syncs(records);
     let mut committed = Position {
         records: records.len(),
         at,
@@ -116,6 +116,60 @@ pub(crate) fn crash_with_pages(
         kept_bytes,
         committed: committed.records,
     }
+}
+
+fn ended_syncs(records: &[Record]) -> BTreeSet<u64> {
+    BTreeSet::from_iter(records.iter().filter_map(|record| match record.operation {
+        Operation::SyncEnd(id) => Some(id),
+        _ => None,
+    }))
+}
+
+/// The data of a file that is only in the page cache.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Unsynced {
+    /// The file.
+    pub file: FileId,
+    /// The time of its oldest unsynced write.
+    pub since: Duration,
+    /// Its content on the device.
+    pub durable: Content,
+    /// The writes that turn that into its current content.
+    pub dirty: Vec<Range<u64>>,
+}
+
+/// The files that have unsynced data after all records and a commit, with their paths.
+pub fn unsynced(journal: &Journal, at: Duration) -> Vec<(PathBuf, Unsynced)> {
+    let mut replay = Replay::until(
+        journal,
+        Position {
+            records: journal.records.len(),
+            at,
+        },
+        &ended_syncs(&journal.records),
+    );
+    replay.commit();
+    let of_file = |(file, path)| {
+        let (cached, since) = (replay.cache.get(&file)?, replay.dirty_since(file)?);
+        let is_whole = cached.dirty.last()?.end.max(cached.durable.length()) == cached.cached.length();
+        is_whole.then(|| {
+            (
+                path,
+                Unsynced {
+                    file,
+                    since,
+                    durable: cached.durable.clone(),
+                    dirty: cached.dirty.iter().cloned().collect(),
+                },
+            )
+        })
+    };
+    replay
+        .image(|file| &file.cached)
+        .paths()
+        .into_iter()
+        .filter_map(of_file)
+        .collect()
 }
 
 fn keep_half(file: &mut CachedFile) -> u64 {

@@ -19,7 +19,7 @@ mod replay;
 
 pub use cache::whole_pages;
 pub use content::{Content, Source};
-pub use crash::{Crash, Outcome, crash};
+pub use crash::{Crash, Outcome, Unsynced, crash, unsynced};
 pub use image::{Attributes, File, FileId, Image, Name};
 pub use journal::{Journal, Operation, Record, Scope};
 pub use recording::{CrashState, Page, Period, RecordedDisk, UnsyncedPages};

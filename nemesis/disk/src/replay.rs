@@ -69,6 +69,10 @@ impl Replay {
         image
     }
 
+    pub fn dirty_since(&self, file: FileId) -> Option<Duration> {
+        Some(*self.deadlines.get(&file)? - WRITE_BACK_AGE)
+    }
+
     fn advance(&mut self, at: Duration) {
         self.now.at = at;
         while let Some(&(file, deadline)) = self.queue.front().filter(|(_, deadline)| *deadline <= at) {

@@ -98,6 +98,7 @@ struct WitnessSection {
     key: String,
     sentence: String,
     argument: Vec<Vec<Piece>>,
+    script: String,
     story: Vec<Sentence>,
     untold: usize,
     ring: Option<CycleDrawing>,
@@ -322,10 +323,12 @@ fn build_case(
     witness: &Witness,
     proof: Option<&Proof>,
 ) -> WitnessSection {
-    let argument = proof.map_or_else(
+    let mut argument = proof.map_or_else(
         || events::build_argument(evidence, witness),
         events::explain_anomaly,
     );
+    let script = crate::counterexample::script_of(finding, witness);
+    argument.drain(..script.len().min(argument.len()));
     let witness = &crate::names::with_clients(witness, &evidence.test);
     let members = proof.map_or(&[][..], |proof| &proof.members);
     let log_window = LogWindow::of(evidence, witness, number);
@@ -373,6 +376,7 @@ fn build_case(
     let times = TimeFormat::for_witness(witness);
     WitnessSection {
         number,
+        script: script.join("\n"),
         property: words::sanitize(&finding.property, 60),
         key: witness
             .key

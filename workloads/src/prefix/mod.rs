@@ -20,7 +20,8 @@ use crate::workload::{Workload, is_write};
 use survivors::Miss;
 pub use survivors::Survivors;
 
-/// The function of the nemesis event that permits a loss on a single node, which is down at that time.
+/// The function of the nemesis event that permits a loss on a single node, which is down at that time. If it has a
+/// version, the operations that had completed by the event with that index must survive.
 pub const POWER_FAILURE: &str = "latest-writes-may-be-lost";
 
 /// The same for a system of several nodes, which are all down.

@@ -13,6 +13,8 @@ use crate::common::is_ok;
 pub struct Survivors {
     /// By the index of each failure's event: the surviving write that began last.
     failures: BTreeMap<u64, Option<Survivor>>,
+    /// Likewise, the last event whose operation `max_loss` protects.
+    durable: BTreeMap<u64, u64>,
     writers: BTreeMap<Key, BTreeMap<Value, usize>>,
     /// For each write, when the last read that saw it began.
     last_seen: BTreeMap<usize, u64>,
@@ -57,6 +59,7 @@ impl Survivors {
     /// Notes the event of a power failure.
     pub fn on_power_failure(&mut self, event: &Event) {
         self.failures.insert(event.index, None);
+        self.durable.extend(event.version.map(|last| (event.index, last)));
         self.is_cluster |= event.f.name() == CLUSTER_POWER_FAILURE;
         if self.is_cluster {
             self.failures.values_mut().for_each(|survivor| *survivor = None);
@@ -119,11 +122,19 @@ impl Survivors {
             .collect()
     }
 
-    /// The survivors of the power failures before the event `until` that follow an operation, and after which no read saw it.
+    /// The survivors of the power failures before the event `until` that may lose an operation, and after which no read saw it.
     pub(super) fn after(&self, operation: &Operation, until: u64) -> impl Iterator<Item = Option<Survivor>> {
         let seen = self.last_seen.get(&operation.id).copied().unwrap_or(0);
         let from = seen.max(operation.invoked.index).min(until);
-        self.failures.range(from..until).map(|(_, survivor)| *survivor)
+        let may_lose = |failure| {
+            self.durable
+                .get(failure)
+                .is_none_or(|last| operation.returned() > *last)
+        };
+        self.failures
+            .range(from..until)
+            .filter(move |(index, _)| may_lose(*index))
+            .map(|(_, survivor)| *survivor)
     }
 
     /// Whether an operation has to survive all power failures before the event `until`.

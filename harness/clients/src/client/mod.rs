@@ -7,7 +7,8 @@ use minijinja::value::Serde;
 use minijinja::{Value, context};
 use perjury_verdict::requests::Contact;
 use perjury_workloads::kafka::{COMPACTED, WATCH};
-use perjury_workloads::operations;
+use perjury_workloads::scan::{DELETE_RANGE, SCAN};
+use perjury_workloads::table;
 use serde_json::Value as Json;
 
 use super::meaning::{
@@ -19,6 +20,7 @@ use super::preview::sends_bare_value;
 use crate::protocol::secrets::Secrets;
 use crate::protocol::text::recognize;
 use crate::protocol::{Connection, Destination, Exchange, Reply, StatusKind, grpc, http, zookeeper};
+use crate::statements::Statements;
 use perjury_system_file::padding;
 use perjury_system_file::syntax::is_http;
 use perjury_system_file::{ABORT, CREATE, OBJECT, PAUSE_MS, PROCESS, RequestTemplate, SEQUENCE, SystemFile};
@@ -62,7 +64,10 @@ impl TemplateClient<'_> {
             None if request.f == CREATE => self.create(request, connection, deadline, &mut log),
             Some(action)
                 if request.args.is_some()
-                    || operations::find(&request.f).is_none_or(|row| !row.is_single_request) =>
+                    || self
+                        .system_file
+                        .built_in_operation(&request.f)
+                        .is_none_or(|row| !row.is_single_request) =>
             {
                 self.run_sequence(request, action, connection, deadline, &mut log)
             }
@@ -76,9 +81,38 @@ impl TemplateClient<'_> {
             }
             None => Outcome::Failed(format!("the system file does not define `{}`", request.f)),
         };
+        self.respond(request, outcome, log, connection.last_contact(), began)
+    }
+
+    /// Performs a step of a table through an SQL protocol.
+    pub fn run_step(&self, request: &Request, statements: &Statements) -> Response {
+        let (sent, got, contact) = statements.run(
+            &request.value,
+            self.system_file,
+            self.to,
+            Duration::from_millis(request.timeout_ms),
+        );
+        let outcome = Rules::of_operation(self.system_file, &request.f, &request.key, None)
+            .interpret(&got)
+            .outcome;
+        let log = Transcript {
+            raws: vec![RawExchange { sent, got }],
+            details: None,
+        };
+        self.respond(request, outcome, log, contact, SystemTime::now())
+    }
+
+    fn respond(
+        &self,
+        request: &Request,
+        outcome: Outcome,
+        log: Transcript,
+        contact: Contact,
+        began: SystemTime,
+    ) -> Response {
         let Transcript { raws, details } = log;
         let failed = raws.last().filter(|_| !matches!(outcome, Outcome::Ok(_)));
-        let contact = failed.map(|raw| raw.got.contact(connection.last_contact()));
+        let contact = failed.map(|raw| raw.got.contact(contact));
         Response {
             id: request.id,
             responded: contact
@@ -273,6 +307,14 @@ impl TemplateClient<'_> {
                     .filter(|(name, _)| self.system_file.takes_argument(action, name));
                 context = context! { ..Value::from_pairs(taken), ..context };
             }
+            SCAN | DELETE_RANGE if self.system_file.scan.is_some() => {
+                let [start, end, limit, descending] =
+                    [0, 1, 2, 3].map(|at| Value::from(Serde(&request.value[at])));
+                context = context! { start, end, limit, descending, ..context };
+            }
+            table::NAME if self.system_file.table.is_some() => {
+                context = context! { step => present(&request.value), ..context }
+            }
             "poll" => context = context! { offset => present(&request.value), ..context },
             "watch" => {
                 context = context! { revision => present(&request.value), listen_ms => request.listen_ms, ..context }
@@ -319,7 +361,19 @@ impl TemplateClient<'_> {
             Err(why) => return (Outcome::Failed(why), None),
         };
         let left = deadline.saturating_duration_since(Instant::now());
-        let mut exchange = recognize(action.response.as_ref(), connection.exchange(&to, &text, left));
+        let has_scan = request.f == SCAN
+            || request
+                .value
+                .as_array()
+                .into_iter()
+                .flatten()
+                .any(|step| step[0] == SCAN);
+        let exchange = if has_scan {
+            connection.exchange_rows(&to, &text, left)
+        } else {
+            connection.exchange(&to, &text, left)
+        };
+        let mut exchange = recognize(action.response.as_ref(), exchange);
         log.raws.push(RawExchange {
             sent: with_headers(text, action, &to),
             got: exchange.clone(),
@@ -343,7 +397,7 @@ impl TemplateClient<'_> {
             if let Some(count) = reply
                 .waited
                 .take()
-                .filter(|_| !matches!(f, "read" | "members" | "txn" | "cas"))
+                .filter(|_| !matches!(f, "read" | "members" | "txn" | "cas" | SCAN))
             {
                 (reply.text, reply.json) = (count.to_string(), count);
             }
@@ -375,6 +429,14 @@ impl TemplateClient<'_> {
         let Exchange::Answered(reply) = exchange else {
             return rules.interpret(exchange).outcome;
         };
+        // The steps of a table have responses of many forms, which say nothing about each other.
+        if request.f == table::NAME && self.system_file.table.is_some() {
+            log.details = Some(Details {
+                is_denied: reply.kind == StatusKind::Denied,
+                ..Details::default()
+            });
+            return rules.interpret(exchange).outcome;
+        }
         let messages = messages_of(&request.f, reply);
         // A stream has the form of its last message.
         let last = messages.as_ref().and_then(|messages| messages.last().cloned());
@@ -468,6 +530,20 @@ fn select_reads(steps: &Json, reply: &mut Reply) -> Result<(), String> {
         ));
     }
     rows.values.truncate(reads);
+    let steps = steps
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|step| is_read(step));
+    if steps.clone().any(|step| step[0] == SCAN) {
+        // A plain read may select further columns.
+        for (_, value) in steps
+            .zip(&mut rows.values)
+            .filter(|(step, value)| step[0] != SCAN && value[0].is_array())
+        {
+            *value = value[0][0].clone();
+        }
+    }
     reply.json = if reads == 1 {
         rows.values.remove(0)
     } else {
@@ -515,6 +591,10 @@ fn interpret_stream(rules: &Rules<'_>, f: &str, messages: Vec<Reply>) -> Decisio
     for message in messages {
         let decision = rules.interpret(&Exchange::Answered(message));
         match decision.outcome {
+            // A message of a scan may be one pair.
+            Outcome::Ok(pair) if f == SCAN && pair[0].is_string() && normalize(pair[1].clone()).is_i64() => {
+                results.push(pair)
+            }
             Outcome::Ok(Json::Array(more)) => results.extend(more),
             Outcome::Ok(one) if one.is_null() || drops_zero && one == 0 => {}
             Outcome::Ok(one) if f != WATCH => results.extend(Some(one).filter(|one| *one != "")),

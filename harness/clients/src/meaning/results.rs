@@ -3,6 +3,7 @@
 use minijinja::Value;
 use minijinja::value::Serde;
 use perjury_workloads::kafka::LOG_TXN;
+use perjury_workloads::scan::SCAN;
 use serde_json::{Number, Value as Json, json};
 
 use super::MAX_QUOTED_CHARS;
@@ -37,6 +38,9 @@ pub fn history_result(f: &str, argument: &Json, result: &Json) -> Result<Json, S
         ("read" | "dequeue", value) => Ok(value),
         ("members", list @ (Json::Null | Json::Array(_))) if !has_object(&list) => Ok(list),
         ("members", _) => wrong("a list"),
+        (SCAN, Json::Null) => Ok(json!([])),
+        (SCAN, Json::Array(entries)) if entries.iter().all(is_entry) => Ok(entries.into()),
+        (SCAN, _) => wrong("a list of [key, value] pairs or of keys"),
         ("txn", _) => match reads_of(steps, result) {
             Some(reads) => with_reads(argument, reads),
             None => wrong("its steps"),
@@ -117,6 +121,11 @@ fn may_be_rounded(value: &Json) -> bool {
     }
 }
 
+fn is_entry(entry: &Json) -> bool {
+    entry.is_string()
+        || matches!(elements(entry), [Json::String(_), value] if !value.is_array() && !value.is_object())
+}
+
 fn has_object(value: &Json) -> bool {
     value.is_object() || elements(value).iter().any(has_object)
 }
@@ -127,7 +136,7 @@ pub(super) fn elements(value: &Json) -> &[Json] {
 
 /// Whether a step of a transaction is a read.
 pub fn is_read(step: &Json) -> bool {
-    matches!(step[0].as_str(), Some("r" | "read"))
+    matches!(step[0].as_str(), Some("r" | "read" | SCAN))
 }
 
 /// The values of the reads in a driver's result, if it has the steps of the request.
@@ -151,8 +160,7 @@ pub fn with_reads(steps: &Json, values: Vec<Json>) -> Result<Json, String> {
     let mut steps = elements(steps).to_vec();
     let reads: Vec<&mut Json> = steps
         .iter_mut()
-        .filter(|step| is_read(step))
-        .filter_map(|step| step.get_mut(2))
+        .filter(|step| is_read(step) && step.get(2).is_some())
         .collect();
     if values.len() != reads.len() {
         return Err(format!(
@@ -161,8 +169,13 @@ pub fn with_reads(steps: &Json, values: Vec<Json>) -> Result<Json, String> {
             values.len()
         ));
     }
-    for (read, value) in reads.into_iter().zip(values) {
-        *read = normalize(value);
+    for (step, value) in reads.into_iter().zip(values) {
+        step[2] = if step[0] == SCAN {
+            history_result(SCAN, &step[1], &value)?
+        } else {
+            normalize(value)
+        };
+        let read = &step[2];
         if has_object(read) {
             let value = abbreviate(&read.to_string(), MAX_QUOTED_CHARS);
             return Err(format!("`txn` did not return a value or a list: {value}"));

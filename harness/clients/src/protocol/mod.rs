@@ -355,6 +355,21 @@ pub trait Connection: Send {
         self.exchange(to, request, limit)
     }
 
+    /// Like [`Connection::exchange`], for a request with scans: a result of several cells is a list of rows.
+    fn exchange_rows(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
+        self.exchange(to, request, limit)
+    }
+
+    /// Runs one statement in the current session, and returns its rows. It never reconnects, which would end a transaction unnoticed.
+    fn run_statement(
+        &mut self,
+        _statement: &str,
+        _may_commit: bool,
+        _deadline: std::time::Instant,
+    ) -> Exchange {
+        Exchange::NotDone("the protocol has no statements".to_owned())
+    }
+
     /// Sets how long the following transactions idle between their statements in total, if the protocol has statements.
     fn set_pause(&mut self, _pause: Duration) {}
 
@@ -398,6 +413,17 @@ pub struct Protocol {
     pub can_pause: fn(&str) -> bool,
     /// Whether a request to a URL can share a connection with other clients; `None` if none can.
     pub can_pipeline: Option<fn(&str, &str) -> bool>,
+    /// Set if it can run the statements of the workload `table`.
+    pub statements: Option<SqlSupport>,
+}
+
+/// How a dialect runs the steps of a table.
+#[derive(Clone, Copy)]
+pub struct SqlSupport {
+    /// The statement after which a step fails instead of waiting for a lock.
+    pub short_lock_timeout: &'static str,
+    /// Whether it has `DECLARE` and `FETCH`.
+    pub has_cursors: bool,
 }
 
 impl Protocol {
@@ -414,6 +440,7 @@ impl Protocol {
             follows_leader: false,
             can_pause: |_| false,
             can_pipeline: None,
+            statements: None,
         }
     }
 

@@ -31,7 +31,16 @@ pub fn validate_sorts(system_file: &SystemFile, sorts: impl IntoIterator<Item = 
 
 /// The same for a plan, which may come from a file.
 pub fn validate_plan(system_file: &SystemFile, plan: &Plan) -> Result<()> {
-    let sorts = plan.faults().filter_map(|(_, fault)| match *fault {
+    validate_sorts(
+        system_file,
+        plan.faults().filter_map(|(_, fault)| restricted_sort(fault)),
+    )
+}
+
+/// The sort of a fault, if some tests cannot have it.
+pub(crate) fn restricted_sort(fault: &Fault) -> Option<FaultSort> {
+    match *fault {
+        Fault::Kill { .. } => Some(FaultSort::Kill),
         Fault::Clock { .. } => Some(FaultSort::ClockJump),
         Fault::Leave { .. } => Some(FaultSort::Membership),
         Fault::Disk {
@@ -43,11 +52,11 @@ pub fn validate_plan(system_file: &SystemFile, plan: &Plan) -> Result<()> {
             ExternalFault::Upgrade(_) => ExternalSort::Upgrade(()),
             ExternalFault::Defined(fault) => ExternalSort::Defined(fault.name),
             ExternalFault::Failpoint(fault) => ExternalSort::Failpoint(fault.effect),
+            ExternalFault::GracefulRestart(_) => ExternalSort::GracefulRestart(()),
             _ => return None,
         })),
         _ => None,
-    });
-    validate_sorts(system_file, sorts)
+    }
 }
 
 /// A gap for each fault of the file that a recording tried, but that never succeeded.

@@ -15,8 +15,10 @@ use perjury_clients::meaning::Forms;
 use perjury_clients::message::{Request, Response, SETUP};
 use perjury_clients::protocol::secrets::Secrets;
 use perjury_clients::protocol::{self, Connection, Destination, Exchange, Responder, Settings};
+use perjury_clients::statements::Statements;
 use perjury_system_file::SystemFile;
 use perjury_system_file::syntax::{ACCEPTS, ASK, READ_ALL, absolute_url};
+use perjury_workloads::table;
 
 /// How long a server may take to greet a connection that only tested its port.
 const GREETING_LIMIT: Duration = Duration::from_secs(10);
@@ -28,6 +30,7 @@ struct DriverState {
     routes: Routes,
     settings: Settings,
     protocol: protocol::Open,
+    statements: Statements,
 }
 
 /// Runs the driver until its input ends.
@@ -55,7 +58,19 @@ fn run() -> Result<(), String> {
     let mut shared = Arc::new(prepare(&config)?);
     write_message(&Welcome {
         hello: 1,
-        ops: shared.system_file.clients.operations.keys().cloned().collect(),
+        ops: shared
+            .system_file
+            .clients
+            .operations
+            .keys()
+            .cloned()
+            .chain(
+                shared
+                    .system_file
+                    .sends_statements()
+                    .then(|| table::NAME.to_owned()),
+            )
+            .collect(),
     });
     let forms = Arc::new(Forms::default());
     let mut clients: HashMap<usize, mpsc::Sender<(Arc<DriverState>, Request)>> = HashMap::new();
@@ -115,6 +130,7 @@ fn prepare(config: &DriverConfig) -> Result<DriverState, String> {
     let routes = Routes::new(&system_file, &config.layout)?;
     Ok(DriverState {
         protocol: protocol::Protocol::find(&routes.scheme)?.open,
+        statements: Statements::default(),
         system_file,
         layout: config.layout.clone(),
         routes,
@@ -191,6 +207,9 @@ fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>, forms: &For
                     forms,
                     secrets: &shared.settings.secrets,
                 };
+                if request.f == table::NAME && shared.system_file.sends_statements() {
+                    return asker.run_step(&request, &shared.statements);
+                }
                 let mut response = asker.carry_out(&request, connection);
                 let node = shared
                     .layout

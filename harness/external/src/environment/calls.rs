@@ -15,6 +15,7 @@ use perjury_verdict::requests::Contact;
 use perjury_verdict::{DoubtKind, Phase};
 use perjury_workloads::Call;
 use perjury_workloads::kafka::{COMPACTED, LOG_TXN, WATCH, WATCH_MS};
+use perjury_workloads::table::{self, Step, TableWorkload};
 use serde_json::Value as Json;
 
 use super::objects::{Next, Objects};
@@ -136,6 +137,8 @@ pub(super) struct Calls {
     pub sessions: Sessions,
     pub objects: Objects,
     model: Option<Arc<Model>>,
+    /// For the workload `table`: whether its steps are SQL.
+    table_is_sql: Option<bool>,
     /// The requests of the latest call in the opening of a model's test.
     last_exchanges: Vec<RawExchange>,
     /// The node of each pending attempt. With roles, it may be another than the runner chose.
@@ -160,6 +163,11 @@ impl Calls {
             objects: Objects::new(system_file),
             model: system_file.model(&workload).cloned(),
             last_exchanges: Vec::new(),
+            table_is_sql: system_file
+                .table
+                .as_ref()
+                .filter(|_| workload == table::NAME)
+                .map(|table| table.is_sql),
             workload,
             offers_read: system_file.modelled("read").is_none()
                 && !system_file.clients.embedded
@@ -171,6 +179,11 @@ impl Calls {
             held: HeldResponses::default(),
             responses: ResponseState::default(),
         }
+    }
+
+    fn step_of(&self, call: &Call) -> Option<(Step, bool)> {
+        self.table_is_sql
+            .and_then(|is_sql| Some((Step::parse(&call.f, &call.value)?, is_sql)))
     }
 
     fn messaging_probe(&self) -> Option<&'static str> {
@@ -185,6 +198,9 @@ impl Calls {
                 key: call.key,
                 ..read
             });
+        }
+        if self.table_is_sql.is_some() && call.f == Function::Read {
+            return Some(TableWorkload::ping(PROBE_KEY));
         }
         if call.f != Function::Read || &*call.key != PROBE_KEY || self.offers_read {
             return Some(call);
@@ -235,6 +251,9 @@ impl Calls {
                 request.new = pair.get(1).map(to_json).unwrap_or_default();
             }
             (_, value) => request.value = to_json(value),
+        }
+        if let Some((step, is_sql)) = self.step_of(call) {
+            (request.f, request.value) = (table::NAME.to_owned(), step.request(&call.key, is_sql));
         }
         self.responses.strays.on_request(&request);
         request.args = self
@@ -368,6 +387,8 @@ impl Calls {
                 Ok(failure(PRECONDITION_FAILED))
             }
             Outcome::Ok(result) => self.value_of(call, result).map(success),
+            // A step that failed may have ended its transaction.
+            Outcome::Failed(why) if self.table_is_sql.is_some() && !is_probe => Ok(failure(&why)),
             Outcome::Failed(why)
                 if why == PRECONDITION && (f == "acquire" || self.model.is_some()) && is_probe =>
             {
@@ -405,6 +426,16 @@ impl Calls {
         if let Some(model) = &self.model {
             let operation = model.operation(call.f.name());
             return Ok(operation.map_or(ACKNOWLEDGED.into(), |one| one.history_result(&result)));
+        }
+        if let Some((step, is_sql)) = self.step_of(call) {
+            return step.result(&call.key, is_sql, &result).map_err(|form| {
+                format!(
+                    "the step `{}` did not return {form}: {}",
+                    call.f,
+                    abbreviate(&result.to_string(), MAX_PLACEHOLDER_CHARS)
+                )
+                .into()
+            });
         }
         let result = match call.f {
             _ if self.messaging_probe().is_some() && &*call.key == PROBE_KEY => Json::Null,

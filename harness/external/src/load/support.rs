@@ -2,8 +2,9 @@
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::Order;
-use perjury_engine::{Error, Guarantee, Result, TestSpec};
+use perjury_engine::{Error, Expectation, Guarantee, Result, TestSpec};
 use perjury_workloads::LoadOption;
+use perjury_workloads::scan::{TxnStep, may_reuse_deleted_keys};
 use serde_json::{Value as Json, json};
 
 use perjury_clients::message::PIPELINE;
@@ -61,6 +62,7 @@ pub fn obstacle(
         LoadOption::Pipeline if spec.load.has(LoadOption::Reconnects) => Some("--reconnects needs a connection for each client".to_owned()),
         LoadOption::Reconnects if spec.load.has(LoadOption::Pipeline) => Some("with --pipeline, clients share their connections".to_owned()),
         LoadOption::Pipeline => obstacle_to_pipeline(spec, system_file, workload),
+        LoadOption::Deletes if workload == "txn-register" => obstacle_to_delete_steps(spec, system_file).map(str::to_owned),
         LoadOption::ValueSize | LoadOption::Deletes if system_file.clients.embedded => None,
         LoadOption::Deletes if system_file.clients.has_driver() => missing_in_hello(system_file, "delete"),
         LoadOption::ValueSize if system_file.clients.driver.is_some() => (!system_file.clients.pads).then(|| {
@@ -87,6 +89,24 @@ pub fn obstacle(
             format!("`txn` in {file} neither begins an SQL transaction nor passes {{{{ pause_ms }}}} to the server")
         }),
         _ => None,
+    }
+}
+
+fn obstacle_to_delete_steps(spec: &TestSpec, system_file: &SystemFile) -> Option<&'static str> {
+    let level = Expectation::new(spec.expect, spec.isolation)
+        .ok()?
+        .isolation
+        .or(system_file.isolation);
+    if system_file.clients.embedded || !system_file.clients.txn_steps.contains(&TxnStep::Delete) {
+        Some(
+            "`txn` is not declared to have deletes\nhint: if it has, add txn_steps = [\"delete\"] under [client]",
+        )
+    } else if !may_reuse_deleted_keys(level.unwrap_or_default()) {
+        Some("below serializable, only the workload txn-scan has deletes")
+    } else {
+        system_file
+            .has_prefix_durability
+            .then_some("in transactions, it cannot check durability = \"prefix\"")
     }
 }
 

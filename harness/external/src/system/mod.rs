@@ -31,7 +31,8 @@ use super::crash_states::{self, Site};
 use super::driver::EmbeddedDriver;
 use super::environment::{ExternalCluster, ExternalConfig};
 use super::{
-    checker, credentials, durability, failed_writes, feasible, load, repertoire, systems, targets, workloads,
+    checker, credentials, declared, durability, failed_writes, feasible, load, repertoire, systems, targets,
+    workloads,
 };
 use crate::installed;
 use perjury_system_file::{DEFAULT_SCRIPT_TIMEOUT, DEFAULT_START_TIMEOUT, SystemFile};
@@ -238,6 +239,7 @@ impl ExternalSystem {
             net = self.site.insert(site).take_net().map_err(cannot)?;
         }
         let mut instrumentation = feasible::instrumentation(&record.plan);
+        instrumentation.page_cache = system_file.losses.keeps_page_cache;
         instrumentation.recording =
             records.then(|| crash_states::recording_options(record.seed, record.load));
         let remedy = match system_file.is_remote() || self.client.is_some() {
@@ -362,6 +364,7 @@ impl Environment for ExternalSystem {
         let system_file = self.system_file(record)?;
         targets::validate_plan(&system_file, record.nodes, &record.plan)?;
         durability::validate(&system_file, record)?;
+        declared::validate(&system_file, record)?;
         targets::validate_programs(&system_file, &record.plan)?;
         if record.crash_states_ms.is_some() {
             crash_states::faults::validate_plan(&system_file, &record.plan)?;
@@ -413,11 +416,22 @@ impl Environment for ExternalSystem {
             Some(build) => Ok(build()),
             None if is_embedded && record.workload == CUSTOM_WORKLOAD => Err(needs_its_program(record)),
             None => match parse_stored(record) {
-                Ok(system_file) => workloads::build(&system_file, &record.workload, options),
+                Ok(system_file) => workloads::build(&system_file, record, options),
                 // Redaction may have damaged the stored text, which the check of a built-in workload does not need.
                 Err(error) => perjury_workloads::build(&record.workload, &options).map_err(|_| error),
             },
         }
+    }
+
+    fn adjust_workload(
+        &self,
+        record: &TestRecord,
+        mut options: perjury_workloads::Options,
+    ) -> Result<perjury_workloads::Options> {
+        if record.workload == perjury_workloads::scan::SCAN {
+            options.has_atomic_scans = parse_stored(record)?.scan.is_some_and(|scan| scan.is_atomic);
+        }
+        Ok(options)
     }
 
     fn model(&self, record: &TestRecord) -> Option<Arc<Model>> {
@@ -431,6 +445,7 @@ impl Environment for ExternalSystem {
             .as_ref()
             .filter(|_| self.workload.is_none() && perjury_workloads::find(&record.workload).is_some())?;
         failed_writes::find(history, &stored.file)
+            .filter(|_| !parse_stored(record).is_ok_and(|file| file.own_workload(&record.workload).is_some()))
     }
 
     fn redact(&self, record: &TestRecord) -> TestRecord {
@@ -554,7 +569,8 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
         probes_with_writes: perjury_workloads::find(&record.workload)
             .and_then(|row| row.messaging)
             .is_some_and(|messaging| messaging.reads_consume),
-        has_own_operations: perjury_workloads::find(&record.workload).is_none(),
+        has_own_operations: perjury_workloads::find(&record.workload).is_none()
+            || system_file.own_workload(&record.workload).is_some(),
         fresh_keys: record.load.fresh_keys == Some(true),
         requires_fresh_keys: record.load.requires_fresh_keys,
         restarts_crashed: TestSpec::of_record(record).is_some_and(|spec| spec.restart_crashed),
@@ -573,8 +589,13 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
             .map(|role| role.nodes(record.nodes).collect())
             .collect(),
         has_stores: system_file.has_stores(),
-        max_outage_ms: system_file.max_outage.map(|limit| limit.as_millis() as u64),
+        // A single client that waits for a lock or a node would look like an outage.
+        max_outage_ms: system_file
+            .max_outage
+            .filter(|_| !declared::is_table(system_file, &record.workload))
+            .map(|limit| limit.as_millis() as u64),
         has_prefix_durability: system_file.has_prefix_durability,
+        losses: durability::permitted_loss(system_file),
         keeps_checkpoints: record.crash_states_ms.is_some(),
     }
 }

@@ -19,7 +19,10 @@ impl Trial<'_, '_> {
         }
         let mut alternatives = 0;
         for (f, request) in &file.clients.operations {
-            if operations::find(f).is_some_and(|row| row.is_single_request) && !self.is_own(f) {
+            if operations::find(f)
+                .is_some_and(|row| row.is_single_request && !perjury_workloads::DECLARED.contains(&row.key))
+                && !self.is_own(f)
+            {
                 alternatives = alternatives.max(request.alternatives.len());
             } else if !request.alternatives.is_empty() {
                 self.report

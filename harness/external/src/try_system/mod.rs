@@ -12,8 +12,10 @@ mod messaging;
 mod missing_key;
 mod models;
 mod network;
+mod programs;
 mod registers;
 mod report;
+mod scans;
 mod tables;
 mod transactions;
 
@@ -196,6 +198,8 @@ impl<'a, 'o> Trial<'a, 'o> {
         self.try_deliveries()?;
         self.try_messaging()?;
         self.try_models()?;
+        self.try_scans()?;
+        self.try_programs()?;
         self.try_own_workloads()?;
         self.try_remaining_operations()?;
         if self.marker.is_none() {
@@ -463,7 +467,7 @@ impl<'a, 'o> Trial<'a, 'o> {
             if self.tried.contains(&f) || creates || f == perjury_clients::message::PIPELINE {
                 continue;
             }
-            if !OPERATIONS.iter().any(|known| known.key == f) {
+            if !OPERATIONS.iter().any(|known| known.key == f) || perjury_workloads::DECLARED.contains(&&*f) {
                 self.report.skip(&format!("`{f}`, which no workload uses"))?;
                 continue;
             }

@@ -1,5 +1,6 @@
 //! Executes a plan: injects and heals each fault, and records its state and effect.
 
+mod losses;
 mod resumed;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use perjury_checker::EventKind;
 use perjury_nemesis::{Fault, Link, Node, Plan, PlanStep, ResolvedFault, Situation, StepKind, describe};
 use perjury_verdict::{HarnessError, HarnessErrorKind};
-use perjury_workloads::prefix::{CLUSTER_POWER_FAILURE, POWER_FAILURE};
 
 use crate::coverage::CoverageCounter;
+use crate::options::{External, PermittedLoss};
 use crate::record::HistoryRecorder;
 use crate::step::{Action, FaultEffect, FaultRecord, Notice};
 pub use resumed::CRASH_FAULT_ID;
@@ -56,24 +57,6 @@ pub(crate) struct FaultContext<'a> {
     pub(crate) actions: &'a mut Vec<Action>,
 }
 
-impl FaultContext<'_> {
-    fn permit_loss(&mut self, nodes: u16) {
-        let description = "a power failure may have lost the latest writes";
-        self.recorder.record_nemesis(
-            self.now_ns,
-            EventKind::Info,
-            if nodes > 1 {
-                CLUSTER_POWER_FAILURE
-            } else {
-                POWER_FAILURE
-            },
-            description,
-            None,
-            self.actions,
-        );
-    }
-}
-
 /// The state of a plan's faults.
 #[derive(Debug)]
 pub(crate) struct FaultSchedule {
@@ -84,6 +67,7 @@ pub(crate) struct FaultSchedule {
     progress: BTreeMap<u32, FaultProgress>,
     nodes: u16,
     external: bool,
+    pub(crate) losses: PermittedLoss,
 }
 
 /// Whether a fault's nodes lose their unsynced writes at its injection, and stay down until it is healed.
@@ -99,7 +83,11 @@ fn severs(cut: &BTreeSet<Link>, one: Node, other: Node) -> bool {
 }
 
 impl FaultSchedule {
-    pub(crate) fn new(plan: Plan, nodes: u16, external: bool) -> Self {
+    pub(crate) fn new(plan: Plan, nodes: u16, external: Option<&External>) -> Self {
+        let (losses, external) = (
+            external.map(|one| one.losses).unwrap_or_default(),
+            external.is_some(),
+        );
         FaultSchedule {
             plan,
             next: 0,
@@ -112,6 +100,7 @@ impl FaultSchedule {
             progress: BTreeMap::new(),
             nodes,
             external,
+            losses,
         }
     }
 
@@ -389,14 +378,14 @@ impl FaultSchedule {
         out.actions.push(Action::Notice(Notice::Fault(record.clone())));
         let is_healing = entry.state == FaultState::Healing;
         if self.permits_loss(id, out) {
-            out.permit_loss(self.nodes);
+            self.permit_loss(out);
             out.actions.extend(is_healing.then_some(Action::Heal { id }));
         }
     }
 
     /// Whether a fault may lose the latest writes. No node may restart until the history has recorded that.
     fn permits_loss(&self, id: u32, out: &FaultContext<'_>) -> bool {
-        let fault = self.resolved(id).filter(|fault| cuts_power(fault));
+        let fault = self.resolved(id).filter(|fault| self.loses_writes(fault));
         let hit = fault.and_then(ResolvedFault::nodes).map(BTreeSet::len);
         out.recorder.has_prefix_durability() && hit == Some(self.nodes.into())
     }

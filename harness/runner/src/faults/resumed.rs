@@ -3,7 +3,7 @@
 use perjury_checker::{EventKind, Value};
 use perjury_nemesis::{Fault, Node, ResolvedFault};
 
-use super::{FaultContext, FaultProgress, FaultSchedule, FaultState, cuts_power};
+use super::{FaultContext, FaultProgress, FaultSchedule, FaultState};
 use crate::step::{Action, FaultEffect, FaultRecord, Notice};
 
 /// The id of the crash from which a resumed run recovers.
@@ -20,7 +20,8 @@ impl FaultSchedule {
     pub(crate) fn restore(&mut self, records: &[FaultRecord], out: &mut FaultContext<'_>) {
         self.records = records.to_vec();
         let unused = self.unused_id();
-        for record in &mut self.records {
+        let mut records = std::mem::take(&mut self.records);
+        for record in &mut records {
             if record.id == CRASH_FAULT_ID {
                 record.id = unused;
             }
@@ -29,14 +30,15 @@ impl FaultSchedule {
                 record_end(record, out);
                 // The image may be from after the power failed, and before that was reported.
                 if record.injected_at.is_none()
-                    && cuts_power(&record.fault)
+                    && self.loses_writes(&record.fault)
                     && out.recorder.has_prefix_durability()
                 {
-                    out.permit_loss(self.nodes);
+                    self.permit_loss(out);
                 }
             }
             out.actions.push(Action::Notice(Notice::Fault(record.clone())));
         }
+        self.records = records;
     }
 
     /// Records a fault that has already happened, and that needs healing.

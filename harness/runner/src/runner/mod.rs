@@ -10,6 +10,7 @@ mod recovery;
 mod restart;
 mod resume;
 mod rounds;
+mod steps;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -149,7 +150,7 @@ impl Runner {
             write_check: None,
             comparison: None,
             pacing: Pacing::new(external, &plan),
-            faults: FaultSchedule::new(plan, options.nodes, external.is_some()),
+            faults: FaultSchedule::new(plan, options.nodes, external),
             recorder,
             counter: CoverageCounter::default(),
             timers: Timers::default(),
@@ -266,6 +267,9 @@ impl Runner {
             Input::NodeDied { node, reason } => self.on_died(node, reason, out),
             Input::NodeRestarted { node, reason } => {
                 self.restarts += 1;
+                if self.faults.losses.includes_kills {
+                    self.with_faults(out, |faults, out| faults.permit_loss(out));
+                }
                 self.on_crash(node, reason, true, out);
             }
             Input::NodeDamaged(node) => self.excuse(node),
@@ -432,6 +436,13 @@ impl Runner {
         }
         if self.workload.rounds().is_some() {
             return self.start_due_rounds(out);
+        }
+        if self.workload.steps().is_some() {
+            if self.pace.is_due(self.now_ns) {
+                let has_begun = self.take_next_step(out);
+                self.pace.count_round(has_begun.into(), self.now_ns);
+            }
+            return;
         }
         if let Some((id, due_ms)) = self.pacing.next_custom_fault(&self.faults) {
             let due_ns = self.clock.began_ns.saturating_add(due_ms.saturating_mul(MS));

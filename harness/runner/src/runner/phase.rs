@@ -237,6 +237,7 @@ impl Runner {
     }
 
     fn heal(&mut self, out: &mut Vec<Action>) {
+        let is_closed = self.close_steps(out);
         let mut healed = self.with_faults(out, |faults, out| faults.heal_all(out));
         if !healed && self.is_due() {
             let (unmended, outside) = self.with_faults(out, |faults, out| faults.give_up(out));
@@ -260,7 +261,7 @@ impl Runner {
             }
             healed = true;
         }
-        if !healed {
+        if !healed || !is_closed && !self.is_due() {
             return;
         }
         let dead = self.faults.dead_nodes().len();

@@ -23,6 +23,8 @@ const BATCH_WRITES: usize = 12;
 
 /// The most calls that are generated for a batch, since a workload may hardly ever write.
 const BATCH_CALLS: usize = 200;
+/// The length of a batch of steps.
+const BATCH_STEPS: usize = 40;
 
 /// The longest pause after a batch in which no write succeeded.
 const BATCH_PAUSE_NS: u64 = 250 * MS;
@@ -207,7 +209,15 @@ impl Runner {
         if let Some(keys) = &mut self.fresh_keys {
             keys.note_fault(self.now_ns);
         }
-        while batch.writes < BATCH_WRITES
+        if self.workload.steps().is_some() {
+            batch.writes = 1;
+            batch.calls += usize::from(batch.calls < BATCH_STEPS && self.take_next_step(out));
+            if batch.calls < BATCH_STEPS || !self.close_steps(out) {
+                return Progress::Waiting(Step::Batch(batch));
+            }
+        }
+        while self.workload.steps().is_none()
+            && batch.writes < BATCH_WRITES
             && batch.calls < BATCH_CALLS
             && let Some(client) = self.clients.idle.pop_front()
         {

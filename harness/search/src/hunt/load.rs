@@ -73,7 +73,11 @@ fn is_harmless(option: LoadOption, system_file: &SystemFile, workload: &str) -> 
         // The other options delay or discard writes, which could look like an outage.
         _ if system_file.max_outage.is_some() => false,
         // A driver's compare-and-set may use versions that repeat after a delete, and a `watch` may return only writes.
-        LoadOption::Deletes => !clients.has_driver() && workload != "watch",
+        LoadOption::Deletes => match workload {
+            "watch" => clients.watches_deletes,
+            "txn-register" => true,
+            _ => !clients.has_driver(),
+        },
         LoadOption::ValueSize | LoadOption::Pipeline => !clients.embedded,
         _ => true,
     }

@@ -46,8 +46,8 @@ fn recorded_share(workload: &str) -> f64 {
     match workload {
         "set" => 30.0,
         "append" => 15.0,
-        "cas" | "txn-register" | "txn-append" => 8.0,
-        "register" | "delete" | "queue" => 3.0,
+        "cas" | "txn-register" | "txn-append" | "table" => 8.0,
+        "register" | "delete" | "queue" | "scan" | "txn-scan" => 3.0,
         _ => 1.0,
     }
 }
@@ -95,6 +95,13 @@ impl<'a> Selection<'a> {
         self.contended.sort_by_key(|name| file.model(name).is_none());
         // Every model has its own operations, while the built-in workloads share theirs.
         self.contended.truncate(file.models.len().max(1));
+        self.contended.retain(|name| !choices.is_table(name));
+        self.contended.extend(
+            choices
+                .workloads
+                .iter()
+                .filter(|name| choices.is_free && choices.is_table(name)),
+        );
         !self.opening.is_empty() || !self.contended.is_empty()
     }
 
@@ -272,7 +279,11 @@ impl<'a> Selection<'a> {
             Part::Workload(name) => {
                 let is_cumulative =
                     CUMULATIVE_WORKLOADS.contains(&name) || self.choices.system_file.model(name).is_some();
-                let share = if is_cumulative { CUMULATIVE_SHARE } else { 1.0 };
+                let share = if is_cumulative || self.choices.is_table(name) {
+                    CUMULATIVE_SHARE
+                } else {
+                    1.0
+                };
                 let after = |attempts: f64| weight(coverage.workloads.get(name), attempts / share);
                 after(live(name))
                     + match schedule {

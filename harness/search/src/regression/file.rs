@@ -7,11 +7,12 @@ use perjury_clients::protocol::secrets::REDACTED;
 use perjury_engine::{Error, Events, Result, Target, TestSpec};
 use perjury_nemesis::Plan;
 use perjury_verdict::regression::{ALLOWABLE_GAPS, Rate, RequiredCoverage};
+use perjury_workloads::table::Step;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::paths;
-use crate::files::plan_json;
+use crate::files::{plan_json, program_json};
 
 /// The key of the format's version.
 const FORMAT_KEY: &str = "perjury_regression";
@@ -44,6 +45,9 @@ pub(crate) struct RegressionFile {
     pub settings: BTreeMap<String, Option<String>>,
     options: Map<String, Value>,
     plan: Plan,
+    /// The steps of the workload `table`.
+    #[serde(default)]
+    pub program: Vec<Step>,
 }
 
 /// Whether a file is meant to be a regression file.
@@ -102,6 +106,7 @@ impl RegressionFile {
             settings,
             options,
             plan,
+            program: Vec::new(),
         })
     }
 
@@ -119,7 +124,8 @@ impl RegressionFile {
             "options",
         ];
         let lines = keys.map(|key| format!("  \"{key}\": {},\n", json[key]));
-        let plan = plan_json(&self.plan)?.trim_end().replace('\n', "\n  ");
+        let plan = plan_json(&self.plan, &[])?.trim_end().to_owned() + &program_json(&self.program);
+        let plan = plan.replace('\n', "\n  ");
         Ok(format!("{{\n{}  \"plan\": {plan}\n}}\n", lines.concat()))
     }
 

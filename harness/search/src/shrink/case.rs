@@ -7,6 +7,7 @@ use perjury_nemesis::faults::failpoint::During;
 use perjury_nemesis::{Node, Plan, PlanStep, StepKind};
 use perjury_results::Evidence;
 use perjury_runner::Phase;
+use perjury_workloads::table::Step;
 
 use super::aim::{Cluster, aim_at_leader, pin_if_missed, rotate};
 
@@ -32,6 +33,8 @@ pub struct Case {
     pub concurrency: usize,
     /// 0 for the workload's default.
     pub keys: usize,
+    /// For the workload `table`: the steps to repeat, if they are not random.
+    pub program: Vec<Step>,
 }
 
 impl Case {
@@ -71,6 +74,12 @@ impl Case {
             time_limit_ms: test.time_limit_ms,
             concurrency: test.concurrency,
             keys: test.keys,
+            program: test
+                .program
+                .iter()
+                .flat_map(perjury_workloads::table::parse_program)
+                .flatten()
+                .collect(),
         }
     }
 
@@ -411,6 +420,7 @@ pub(super) mod tests {
         let nemesis: Nemesis = "partition,kill,pause".parse().expect("known names");
         let plan = perjury_nemesis::plan(&nemesis, &Options::new(5, 60_000), &mut stream(seed, "nemesis"));
         Case {
+            program: Vec::new(),
             plan: plan.expect("a plan"),
             time_limit_ms: 60_000,
             concurrency: 10,
@@ -434,6 +444,7 @@ pub(super) mod tests {
         let plan = r#"{"steps": [{"at_ms": 0, "id": 1, "inject": {"kind": "external", "target": {"nodes": ["n1"]},
             "action": {"failpoint": {"effect": "hold", "hold_ms": 9, "at": ["a", "b", "c"]}}}}]}"#;
         let case = Case {
+            program: Vec::new(),
             plan: Plan::parse(plan, 1).unwrap(),
             time_limit_ms: 5_000,
             concurrency: 1,

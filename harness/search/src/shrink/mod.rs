@@ -2,6 +2,7 @@
 
 mod aim;
 mod case;
+mod program;
 mod reduce;
 
 use std::path::{Path, PathBuf};
@@ -179,13 +180,14 @@ pub fn shrink(
         plural(options.jobs.into(), "cluster"),
         describe(&original)
     ));
-    let is_complete = search(
-        &original,
-        &Moment::all(evidence),
-        Cluster::of(evidence),
-        &mut shrinker,
-    )
-    .is_some();
+    let is_complete = shrinker.shrink_program(evidence)
+        || search(
+            &original,
+            &Moment::all(evidence),
+            Cluster::of(evidence),
+            &mut shrinker,
+        )
+        .is_some();
     if !is_complete && shrinker.error.is_none() && !launcher.is_interrupted() {
         events.note("out of time; a longer limit may give a smaller case");
     }
@@ -223,7 +225,7 @@ pub fn shrink(
         let text = bug_report::render(
             example,
             &shrunk.kind,
-            &plan_json(&shrunk.best.plan)?,
+            &plan_json(&shrunk.best.plan, &shrunk.best.program)?,
             &portable_command,
             &shrunk.rate(),
         );
@@ -334,7 +336,7 @@ impl Shrinker<'_> {
             failures: hits as u16,
             runs: tries as u16,
         };
-        let file = RegressionFile::new(
+        let mut file = RegressionFile::new(
             &spec,
             self.best.plan.clone(),
             &self.kind,
@@ -342,6 +344,7 @@ impl Shrinker<'_> {
             coverage,
             self.events,
         )?;
+        file.program.clone_from(&self.best.program);
         replace_file(&self.options.regression, file.to_text()?.as_bytes())?;
         Ok(Some(rate.required_passes()))
     }
@@ -534,6 +537,9 @@ fn time_to_measure(run: Duration, jobs: usize, is_small: bool, limit: Duration) 
 }
 
 fn describe(case: &Case) -> String {
+    if !case.program.is_empty() && case.plan.steps.is_empty() {
+        return format!("a program of {}", plural(case.program.len() as u64, "step"));
+    }
     let keys = match case.keys {
         0 => String::new(),
         keys => format!(", {}", plural(keys as u64, "key")),
@@ -548,7 +554,7 @@ fn describe(case: &Case) -> String {
 }
 
 fn write_plan(path: &Path, case: &Case) -> Result<()> {
-    replace_file(path, plan_json(&case.plan)?.as_bytes())
+    replace_file(path, plan_json(&case.plan, &case.program)?.as_bytes())
 }
 
 #[cfg(test)]

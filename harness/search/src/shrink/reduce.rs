@@ -323,6 +323,7 @@ mod tests {
             {"at_ms": 900, "id": 1, "inject": {"kind": "partition", "shape": {"groups": [["n1", "n2"], ["n3"]]}}},
             {"at_ms": 2000, "id": 1, "heal": true}]}"#;
         let case = Case {
+            program: Vec::new(),
             plan: Plan::parse(plan, 3).unwrap(),
             time_limit_ms: 3_000,
             concurrency: 1,
@@ -367,6 +368,7 @@ mod tests {
             }
         }
         let case = Case {
+            program: Vec::new(),
             plan: Plan { steps: Vec::new() },
             time_limit_ms: 60_000,
             concurrency: 1,

@@ -429,6 +429,12 @@ impl<'a> CheckSettings<'a> {
             is_named: self.model.is_some(),
             initial,
             results: self.results(),
+            isolation: self
+                .args
+                .transactions
+                .isolation
+                .as_ref()
+                .and_then(|level| level.parse().ok()),
         };
         let options = self.build_options();
         Ok(judging::check_reading(reading, |reading| {

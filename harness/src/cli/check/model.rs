@@ -101,7 +101,10 @@ impl Model {
             )
         );
         match option {
-            "--isolation" => matches!(self, Model::Transactions(ListAppend | RwRegister)),
+            "--isolation" => matches!(
+                self,
+                Model::Transactions(ListAppend | RwRegister) | Model::Workload(WorkloadModel::Scan)
+            ),
             "--initial" => {
                 matches!(
                     self,

@@ -141,6 +141,7 @@ fn report(shrunk: &Shrunk, original: &Evidence, options: &Options, as_json: bool
     } else {
         let example = shrunk.example.as_ref().unwrap_or(original);
         let mut lines = bug_report::fault_steps(example);
+        lines.extend(bug_report::script(example, kind));
         lines.extend([
             bug_report::headline(example, kind),
             format!("reproduced: {}", shrunk.rate()),

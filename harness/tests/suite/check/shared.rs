@@ -54,6 +54,27 @@ fn the_example_models_decide_their_cases() {
     }
 }
 
+#[test]
+#[ignore = "needs PERJURY_HISTORIES; .ci/run runs it where that folder exists"]
+fn the_scan_cases_are_decided() {
+    let root = PathBuf::from(std::env::var_os("PERJURY_HISTORIES").expect("PERJURY_HISTORIES is set"));
+    for (options, code) in [
+        ("scan-misses-key.jsonl --field value=to", 1),
+        ("scan-write-skew.jsonl --isolation serializable", 1),
+        ("scan-write-skew.jsonl --isolation snapshot-isolation", 0),
+    ] {
+        let output = perjury(&root.join("models"), &format!("check {options}"))
+            .output()
+            .expect("perjury runs");
+        assert_eq!(
+            output.status.code(),
+            Some(code),
+            "{options}: {}",
+            printed(&output)
+        );
+    }
+}
+
 fn check_cases(name: &str) {
     let root = std::env::var_os("PERJURY_HISTORIES").expect("PERJURY_HISTORIES is set");
     let folder = PathBuf::from(root).join(name);

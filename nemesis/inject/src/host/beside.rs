@@ -4,13 +4,14 @@ use std::path::{Path, PathBuf};
 
 pub(super) const COMMANDS: &str = ".commands";
 pub(super) const JOURNAL: &str = ".journal";
+pub(super) const PAGE_CACHE: &str = ".unsynced";
 pub(super) const RESERVATIONS: &str = ".reserved";
 
 /// The suffix of a recording's folder.
 pub const RECORDING: &str = ".recording";
 
 /// All suffixes.
-pub const SUFFIXES: [&str; 4] = [COMMANDS, JOURNAL, RECORDING, RESERVATIONS];
+pub const SUFFIXES: [&str; 5] = [COMMANDS, JOURNAL, PAGE_CACHE, RECORDING, RESERVATIONS];
 
 /// The directory's path with a suffix.
 pub fn path(directory: &Path, suffix: &str) -> PathBuf {

@@ -25,6 +25,8 @@ pub struct Instrumentation {
     pub files: bool,
     /// Whether a crash can undo changes to directories.
     pub entries: bool,
+    /// Whether data that the previous program did not sync is still unsynced.
+    pub page_cache: bool,
     /// The supervisor that serves the program's disk, and the disk's directory.
     pub shared_disk: Option<(u32, PathBuf)>,
     /// A trigger that is armed before the program starts.

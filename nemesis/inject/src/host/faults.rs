@@ -74,6 +74,7 @@ impl Faults {
             functions,
             files,
             entries,
+            page_cache,
             trigger,
             shared_disk,
             recording,
@@ -100,6 +101,7 @@ impl Faults {
                 directory,
                 files.then(|| Arc::clone(&failpoints)),
                 entries,
+                page_cache,
                 Returns::new(functions),
                 recording,
             )

@@ -17,18 +17,28 @@ use serde_json::Value as Json;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::{Complete, Connection, Contact, Destination, Exchange, Protocol, Reply, Table, first_value};
+use super::{
+    Complete, Connection, Contact, Destination, Exchange, Protocol, Reply, SqlSupport, Table, first_value,
+};
 use statements::{Dialect, Kind};
 
 pub(super) const PROTOCOLS: &[Protocol] = &[
     Protocol {
         quote: |request| unprotect(&double(&double(request, "'"), "\\")),
         can_pause,
+        statements: Some(SqlSupport {
+            short_lock_timeout: "SET innodb_lock_wait_timeout = 0, lock_wait_timeout = 0",
+            has_cursors: false,
+        }),
         ..Protocol::new("mysql", mysql::open)
     },
     Protocol {
         quote: |request| unprotect(&double(request, "'")),
         can_pause,
+        statements: Some(SqlSupport {
+            short_lock_timeout: "SET lock_timeout = 5",
+            has_cursors: true,
+        }),
         ..Protocol::new("postgres", postgres::open)
     },
 ];
@@ -57,6 +67,9 @@ struct SqlError {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Extent {
     FirstValue,
+    /// All rows, for a scan.
+    Rows,
+    /// All rows, for a check of the data.
     All,
 }
 
@@ -65,7 +78,7 @@ impl Extent {
     fn limit(self) -> usize {
         match self {
             Extent::FirstValue => 1,
-            Extent::All => usize::MAX,
+            Extent::Rows | Extent::All => usize::MAX,
         }
     }
 }
@@ -121,6 +134,43 @@ impl<S: Session> Connection for SqlClient<S> {
         self.send(to, request, Extent::FirstValue, limit)
     }
 
+    fn exchange_rows(&mut self, to: &Destination, request: &str, limit: Duration) -> Exchange {
+        self.send(to, request, Extent::Rows, limit)
+    }
+
+    fn run_statement(&mut self, statement: &str, may_commit: bool, deadline: std::time::Instant) -> Exchange {
+        self.contact = Contact::NotStated;
+        let Some((url, mut session, runtime)) = self.open.take() else {
+            return Exchange::NotDone("the connection is closed".to_owned());
+        };
+        let lost = if may_commit {
+            Exchange::Unknown
+        } else {
+            Exchange::NotDone
+        };
+        let exchange = match runtime
+            .block_on(async { timeout_at(deadline.into(), session.run(statement, Extent::Rows)).await })
+        {
+            Ok(Ok(rows)) => Exchange::Answered(Reply::of_values(&[rows.unwrap_or_default().into()])),
+            Ok(Err(SqlError {
+                code: Some(code),
+                text,
+            })) => {
+                self.contact = contact_of(S::DIALECT, &code);
+                let text = format!("{code} {text}");
+                if may_commit && !S::is_undone(&code) {
+                    Exchange::Answered(Reply::of_error(code, text))
+                } else {
+                    Exchange::NotDone(text)
+                }
+            }
+            Ok(Err(error)) => return lost(error.text),
+            Err(_) => return lost("timeout".to_owned()),
+        };
+        self.open = Some((url, session, runtime));
+        exchange
+    }
+
     fn last_contact(&self) -> Contact {
         self.contact
     }
@@ -165,12 +215,7 @@ impl<S: Session> SqlClient<S> {
             }),
         ) = (next, &exchange)
         {
-            let is_temporary = is_temporary(S::DIALECT, error.split(' ').next().unwrap_or_default());
-            self.contact = if is_temporary {
-                Contact::Busy
-            } else {
-                Contact::Responded
-            };
+            self.contact = contact_of(S::DIALECT, error.split(' ').next().unwrap_or_default());
         }
         match next {
             Next::Reuse => self.open = Some((url, session, runtime)),
@@ -306,6 +351,14 @@ async fn carry_out<S: Session>(
     )
 }
 
+fn contact_of(dialect: Dialect, code: &str) -> Contact {
+    if is_temporary(dialect, code) {
+        Contact::Busy
+    } else {
+        Contact::Responded
+    }
+}
+
 /// Whether an error is about a connection, a rollback, a resource, a lock or a cancellation.
 fn is_temporary(dialect: Dialect, code: &str) -> bool {
     match dialect {
@@ -319,7 +372,11 @@ fn is_temporary(dialect: Dialect, code: &str) -> bool {
 }
 
 fn build_reply(tables: Vec<Table>, results_at_commit: Option<usize>, extent: Extent) -> Reply {
-    let values: Vec<Json> = tables.iter().map(|table| first_value(table)).collect();
+    let value = |table: &Table| match extent == Extent::Rows && table.iter().flatten().count() > 1 {
+        true => table.clone().into(),
+        false => first_value(table),
+    };
+    let values: Vec<Json> = tables.iter().map(value).collect();
     let reply = Reply::of_values(&values);
     Reply {
         rows: Some(super::Rows {

@@ -100,9 +100,10 @@ impl Session for Postgres {
     }
 
     /// A transaction that was rolled back (class 40, except `statement_completion_unknown`), or a constraint that did not
-    /// hold (class 23), or a write that a standby rejected.
+    /// hold (class 23), a write that a standby rejected, or a lock timeout.
     fn is_undone(code: &str) -> bool {
-        (code.starts_with("40") || code.starts_with("23") || code == "25006") && code != "40003"
+        (code.starts_with("40") || code.starts_with("23") || ["25006", "55P03"].contains(&code))
+            && code != "40003"
     }
 }
 

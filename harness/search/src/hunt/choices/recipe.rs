@@ -6,6 +6,7 @@ use perjury_engine::TestSpec;
 use perjury_nemesis::paced::MIN_PACED_LIMIT_MS;
 use perjury_nemesis::{NamedNemesis, TargetClass, stream};
 use perjury_runner::Failover;
+use perjury_workloads::DECLARED;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand_chacha::ChaCha8Rng;
@@ -21,6 +22,8 @@ const RUN_SECONDS: u64 = 30;
 const SATURATED_SECONDS: u64 = 12;
 
 const CONTENDED_SECONDS: u64 = 8;
+/// The first run of the workload `table`, which also shrinks what it finds.
+const TABLE_TIME: Duration = Duration::from_secs(60);
 const CONTENDED_RATE: f64 = 1_000.0;
 
 /// Clients have to outwait a service's own retries to see their result.
@@ -148,9 +151,21 @@ impl Choices {
             true => &self.recorded_workloads,
             false => &self.workloads,
         };
-        let workload = best(workloads, |name| weights(Part::Workload(name)))
-            .choose(rng)
-            .cloned();
+        // Ranges cannot tell a permitted loss from a violation.
+        let may_lose = self.system_file.has_prefix_durability
+            && !matches!(
+                schedule,
+                Schedule::Saturated | Schedule::Holds | Schedule::Failovers
+            );
+        let workload = best(workloads, |name| {
+            if may_lose && DECLARED.contains(&&**name) {
+                0.0
+            } else {
+                weights(Part::Workload(name))
+            }
+        })
+        .choose(rng)
+        .cloned();
         let settings = self.settings.iter().filter_map(|(name, values)| {
             let values = best(values, |value| weights(Part::Setting(format!("{name}={value}"))));
             Some((name.clone(), values.choose(rng)?.clone()))
@@ -202,7 +217,14 @@ impl Choices {
             Schedule::Saturated => faults
                 .filter(|fault| fault.name == "pause" || self.is_online(fault))
                 .collect(),
-            Schedule::PowerFailures => self.power_failures.clone(),
+            Schedule::PowerFailures => {
+                let needs_kills = self.system_file.losses.keeps_page_cache && !self.power_failures.is_empty();
+                self.power_failures
+                    .iter()
+                    .copied()
+                    .chain(self.fault("kill").filter(|_| needs_kills))
+                    .collect()
+            }
             Schedule::Failovers => faults.filter(|fault| fault.name == "partition").collect(),
             Schedule::CrashStates => self.recorded_faults(),
             Schedule::CatchUp if base.time_limit.is_some_and(|limit| limit < CATCH_UP_TIME) => Vec::new(),
@@ -296,6 +318,13 @@ impl Choices {
         match recipe.schedule.is_recorded() {
             true => self.pace_recording(&mut test, rng),
             false => self.pace(&mut test, recipe.schedule, rng),
+        }
+        if recipe.workload.as_ref().is_some_and(|name| self.is_table(name)) {
+            // One step at a time overloads nothing, and each program chooses its own number of keys.
+            (test.rate, test.keys) = (SATURATED_RATE, self.base.keys);
+            if recipe.schedule == Schedule::Contended {
+                test.time_limit = self.base.time_limit.or(Some(TABLE_TIME));
+            }
         }
         test
     }

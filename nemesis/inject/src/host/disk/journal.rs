@@ -187,6 +187,16 @@ impl Recorder {
         data: &'a [u8],
         operation: impl FnOnce(u64) -> Operation,
     ) -> Option<PendingData<'a>> {
+        self.record_at(None, data, operation)
+    }
+
+    /// The same with an earlier time, which must not precede that of the last record.
+    pub fn record_at<'a>(
+        &'a self,
+        at: Option<Duration>,
+        data: &'a [u8],
+        operation: impl FnOnce(u64) -> Operation,
+    ) -> Option<PendingData<'a>> {
         let (mut head, limits) = (lock(&self.head), self.storage.limits);
         let append = || {
             if head.records == limits.records
@@ -198,7 +208,7 @@ impl Recorder {
                 head.store_batch(&self.storage)?;
             }
             let record = Record {
-                at: now(),
+                at: at.unwrap_or_else(now),
                 operation: operation(head.position(&self.storage)),
             };
             let encoded = postcard::to_extend(&record, Vec::with_capacity(64)).map_err(io::Error::other)?;
@@ -352,7 +362,7 @@ impl Storage {
     }
 
     /// Writes some ranges of a content to a file that already has its length.
-    fn fill(&self, id: FileId, file: &File, to: &Content, ranges: RangeSet<u64>) -> io::Result<()> {
+    pub fn fill(&self, id: FileId, file: &File, to: &Content, ranges: RangeSet<u64>) -> io::Result<()> {
         for changed in ranges.into_iter().filter(|changed| changed.start < to.length()) {
             for (bytes, source) in to.parts(&(changed.start..changed.end.min(to.length()))) {
                 match source {

@@ -17,6 +17,7 @@ mod inodes;
 mod journal;
 mod names;
 mod native;
+mod page_cache;
 mod points;
 pub mod recording;
 mod restore;
@@ -51,6 +52,7 @@ use flusher::Flusher;
 use handles::Handles;
 use inodes::Inodes;
 use journal::Recorder;
+use page_cache::PageCache;
 use recording::Writer;
 use space::Space;
 
@@ -74,6 +76,8 @@ pub(super) struct Disk {
     handles: Mutex<Handles>,
     journal: Recorder,
     space: Space,
+    /// Set if unsynced data stays so after the mount has ended.
+    page_cache: Option<PageCache>,
     delays: Delays,
     flusher: Flusher,
     returns: Returns,
@@ -96,6 +100,7 @@ impl Disk {
         directory: &Path,
         failpoints: Option<Arc<Failpoints>>,
         loses_entries: bool,
+        keeps_page_cache: bool,
         returns: Returns,
         recording: Option<RecordingOptions>,
     ) -> io::Result<Arc<Self>> {
@@ -119,11 +124,20 @@ impl Disk {
                     "cannot use /dev/fuse ({error}); to allow it, run `sudo modprobe fuse && sudo chmod 666 /dev/fuse`"
                 ))
             })?;
-        let (mut inodes, base) =
+        let (mut inodes, mut base) =
             Inodes::scan(below).map_err(|error| errors::internal("cannot list the data directory", error))?;
+        // Each period of a recording begins with a durable image.
+        let page_cache = (keeps_page_cache && recording.is_none()).then(|| PageCache::of(&root));
+        let dirty = Vec::from_iter(page_cache.iter().flat_map(|cache| cache.load(&root, &mut base)));
         let journal = beside::path(&root, beside::JOURNAL);
         let mut journal = Recorder::create(journal.clone(), &base, journal::LIMITS)
             .map_err(|error| errors::internal(&format!("cannot create {}", journal.display()), error))?;
+        let was_written = !dirty.is_empty();
+        if let Some(cache) = &page_cache {
+            cache
+                .replay(&root, dirty, &journal)
+                .map_err(|error| errors::internal("cannot restore the unsynced data", error))?;
+        }
         if let Some(options) = recording {
             let writer = Writer::create(&root, inodes.descriptor(inodes::ROOT)?, &base, options)
                 .map_err(|error| errors::internal("cannot start the recording", error))?;
@@ -134,12 +148,13 @@ impl Disk {
             handles: Mutex::default(),
             journal,
             space: Space::load(&root),
+            page_cache,
             delays: Delays::default(),
             flusher,
             returns,
             failpoints,
             loses_entries,
-            was_written: AtomicBool::new(false),
+            was_written: AtomicBool::new(was_written),
             has_dropped_pages: AtomicBool::new(false),
             is_mounted: RwLock::new(true),
         });
@@ -236,11 +251,14 @@ impl Disk {
 
     /// Evicts the pages that a failed fsync left only in the cache, and removes the journal. All users must have exited.
     pub fn close(&self) {
-        let evicts = self.stop_changes() && self.has_dropped_pages.load(Ordering::Relaxed);
-        let evicted = if evicts {
-            self.crash(Crash::Kill, 0).map(drop)
-        } else {
-            Ok(())
+        let evicted = match (self.stop_changes(), &self.page_cache) {
+            (true, _) if self.has_dropped_pages.load(Ordering::Relaxed) => {
+                self.crash(Crash::Kill, 0).map(drop)
+            }
+            (true, Some(cache)) => self
+                .descriptor(inodes::ROOT)
+                .and_then(|root| cache.save(&native::path(&root), &self.journal)),
+            _ => Ok(()),
         };
         let saved = self.space.save().and(self.save_recording());
         if let Err(error) = evicted.and(self.journal.remove()).and(saved) {

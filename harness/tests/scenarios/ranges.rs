@@ -1,0 +1,148 @@
+//! Scenarios for the workloads `table` and `txn-scan`, on SQLite behind the host in `examples/embedded-sql`.
+
+use std::fs;
+
+use libtest_mimic::{Failed, Trial};
+
+use crate::needs::Need::{Fuse, Python};
+use crate::sandbox::{Sandbox, example};
+use crate::scenario;
+
+const TEST: &str = "test --system sqlite.toml --nodes 1 --seed 1 --request-timeout 5s --store runs";
+const USAGE: i32 = 254;
+
+pub fn trials() -> Vec<Trial> {
+    vec![
+        scenario("ranges::table", &[Python], table),
+        scenario("ranges::crash-states", &[Python, Fuse], crash_states),
+        scenario("ranges::transactions", &[Python], transactions),
+        scenario("ranges::declarations", &[Python], declarations),
+        scenario("ranges::own-names", &[Python], own_names),
+    ]
+}
+
+fn prepare(sandbox: &Sandbox) -> Result<(), Failed> {
+    for name in ["host.py", "sessions.py", "sqlite.toml"] {
+        fs::copy(example("embedded-sql").join(name), sandbox.path(name))?;
+    }
+    Ok(())
+}
+
+/// Runs a test, and checks a copy of its history.
+fn test(sandbox: &Sandbox, options: &str, code: i32, patterns: &[&str]) -> Result<(), Failed> {
+    sandbox
+        .perjury(&format!("{TEST} {options}"))?
+        .expect(code, patterns)?;
+    fs::copy(
+        sandbox.path("runs/latest/history.jsonl"),
+        sandbox.path("copy.jsonl"),
+    )?;
+    sandbox.perjury("check copy.jsonl")?.expect(code, &[])
+}
+
+fn table(sandbox: &Sandbox) -> Result<(), Failed> {
+    prepare(sandbox)?;
+    sandbox.edit(
+        "sessions.py",
+        r"execute\(sql\).fetchall",
+        r#"execute(sql.replace("k DESC", "k")).fetchall"#,
+    )?;
+    test(sandbox, "-w table -t 5s", 1, &["CREATE TABLE t "])?;
+    sandbox
+        .perjury("shrink --store runs --regression bug.json --jobs 2")?
+        .expect(0, &["a program of [3-6] steps", "k DESC"])?;
+    sandbox.perjury("regress bug.json")?.expect(1, &[])?;
+    prepare(sandbox)?;
+    sandbox.perjury("regress bug.json --runs 1")?.expect(0, &[])
+}
+
+fn crash_states(sandbox: &Sandbox) -> Result<(), Failed> {
+    prepare(sandbox)?;
+    test(sandbox, "-w table -t 2s --crash-states 10s", 0, &[])?;
+    sandbox.edit("sqlite.toml", r#""synchronous=EXTRA"#, r#""synchronous=OFF"#)?;
+    sandbox
+        .perjury(&format!(
+            "{TEST} -w table -t 2s --crash-states 60s --recovery-limit 3s"
+        ))?
+        .expect(1, &[])
+}
+
+fn transactions(sandbox: &Sandbox) -> Result<(), Failed> {
+    prepare(sandbox)?;
+    let workloads = ["txn-scan", "txn-register --deletes 30%"]
+        .map(|name| format!("-t 3s --rate 60 --concurrency 3 -w {name}"));
+    workloads
+        .iter()
+        .try_for_each(|options| test(sandbox, options, 0, &[]))?;
+    sandbox.edit(
+        "host.py",
+        r"DELETE FROM t WHERE \{",
+        "DELETE FROM t WHERE n < 0 AND {",
+    )?;
+    workloads
+        .iter()
+        .try_for_each(|options| test(sandbox, options, 1, &[]))
+}
+
+fn declarations(sandbox: &Sandbox) -> Result<(), Failed> {
+    let (table, trial) = (format!("{TEST} -w table"), "try sqlite.toml --nodes 1");
+    for (file, right, wrong, command, message) in [
+        (
+            "sqlite.toml",
+            "first-statement",
+            "first",
+            &*table,
+            "expected one of `begin`",
+        ),
+        ("sqlite.toml", "snapshot =", "# ", &table, "need each other"),
+        (
+            "sqlite.toml",
+            "fail =",
+            "promises = 'repeatable-read'\nfail =",
+            &table,
+            "cannot check repeatable-read",
+        ),
+        (
+            "sqlite.toml",
+            "fail =",
+            "scan = 'GET /{{ start }}/{{ end }}'\nfail =",
+            &table,
+            r"does not use \{\{ limit",
+        ),
+        (
+            "sqlite.toml",
+            "first-statement",
+            "begin",
+            trial,
+            "`snapshot` did not work",
+        ),
+        (
+            "host.py",
+            r"< '\{end",
+            "<= '{end",
+            trial,
+            "with bounds did not return",
+        ),
+    ] {
+        prepare(sandbox)?;
+        sandbox.edit("sqlite.toml", r"(?s)\[fault.*", "")?;
+        sandbox.edit(file, right, wrong)?;
+        sandbox.perjury(command)?.expect(USAGE, &[message])?;
+    }
+    Ok(())
+}
+
+/// Released files may have workloads and operations with these names.
+fn own_names(sandbox: &Sandbox) -> Result<(), Failed> {
+    for name in ["scan", "table"] {
+        prepare(sandbox)?;
+        let own = format!(
+            "[client]\ntable = 'POST /sql SELECT {{{{ value }}}}'\nscan = 'GET /version'\n[workload.{name}]\noperations = ['table']\nfinal = ['scan']\ncheck = 'grep -q sqlite {{{{ history }}}}'"
+        );
+        sandbox.edit("sqlite.toml", r"(?s)\[client.*", &own)?;
+        sandbox
+            .perjury(&format!("{TEST} -t 2s --rate 30"))?
+            .expect(0, &[])?;
+    }
+    Ok(())
+}

@@ -1,0 +1,197 @@
+//! Checks a history with ranges and deletes.
+
+use perjury_checker::anomaly::{AnomalyKind, Classified, undecided};
+use perjury_checker::history::access::elements_of;
+use perjury_checker::models::Cell;
+use perjury_checker::transactions::{IsolationLevel, TransactionModel};
+use perjury_checker::{
+    Finding, Function, History, Operation, Options, Value, Verdict, Witness, linearizability,
+};
+
+use super::access::{Access, Accesses};
+use super::expand::{Expanded, forbids_phantoms};
+use super::{DELETE_RANGE, SCAN};
+
+/// The most keys that all ranges of a history may cover together.
+const MAX_COVERED_KEYS: usize = 10_000_000;
+
+/// What a history with ranges has to satisfy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Claim {
+    /// Each key is linearizable.
+    PerKey,
+    /// Each operation also takes effect at one instant for all its keys.
+    Atomic,
+    /// The operations are transactions at this level.
+    Isolation(IsolationLevel),
+}
+
+impl Claim {
+    /// The claim about scans outside of transactions.
+    pub fn of_single_scans(options: &crate::Options) -> Self {
+        if options.has_atomic_scans {
+            Claim::Atomic
+        } else {
+            Claim::PerKey
+        }
+    }
+}
+
+/// Whether a history has a scan or a range delete.
+pub fn has_ranges(history: &History) -> bool {
+    let is_range = |name: &str| [SCAN, DELETE_RANGE].contains(&name);
+    let has_step = |steps| {
+        elements_of(steps)
+            .iter()
+            .any(|step| matches!(elements_of(step), [Value::Text(f), ..] if is_range(f)))
+    };
+    history.operations.iter().any(|one| {
+        is_range(one.f.name())
+            || one.f == Function::Txn && (has_step(&one.argument) || has_step(&one.completion.value))
+    })
+}
+
+fn malformed_result(
+    operation: &Operation,
+    (kind, what): (AnomalyKind, String),
+    history: &History,
+) -> Classified {
+    let sentence = format!("A scan by process {} {what}.", operation.process);
+    let witness = Witness {
+        operations: vec![operation.clone()],
+        culprit: Some(operation.id),
+        ..Witness::from_story(vec![sentence.clone()])
+    };
+    let finding = Finding::new(SCAN, Verdict::Invalid, sentence, "")
+        .with_evidence(history.operations.len() as u64, vec![witness]);
+    Classified::new(finding, [kind])
+}
+
+/// Checks each scan by itself, and then the expanded history.
+pub fn check(history: &History, claim: Claim, options: &Options) -> Classified {
+    let accesses = match Accesses::of(history) {
+        Ok(accesses) => accesses,
+        Err(why) => return undecided(history, SCAN, why),
+    };
+    if let Some((id, problem)) = accesses
+        .scans()
+        .find_map(|(id, range, entries)| Some((id, range.problem(entries)?)))
+    {
+        return malformed_result(&history.operations[id], problem, history);
+    }
+    let covered = accesses.all.iter().flatten().filter_map(|access| match access {
+        Access::Scan(range, entries) => Some(range.covered(entries, &accesses.keys)),
+        Access::DeleteRange(range) => Some(range.covered(&[], &accesses.keys)),
+        _ => None,
+    });
+    if covered.flatten().nth(MAX_COVERED_KEYS).is_some() {
+        return undecided(
+            history,
+            SCAN,
+            format!("the ranges cover more than {MAX_COVERED_KEYS} keys in all"),
+        );
+    }
+    let check = |accesses: &Accesses| {
+        Checker {
+            history,
+            accesses,
+            options,
+        }
+        .check(claim)
+    };
+    worse(check(&accesses), || accesses.presence().as_ref().map(check))
+}
+
+/// Checks a history from elsewhere, which says neither whether its scans are atomic nor whether they follow our conventions.
+pub(crate) fn check_undeclared(
+    history: &History,
+    level: Option<IsolationLevel>,
+    options: &Options,
+) -> Classified {
+    let found = check(history, claim_of(history, level, Claim::PerKey), options);
+    let ask = |why: String| undecided(history, SCAN, why);
+    match found.verdict {
+        Verdict::Invalid if found.property == SCAN && found.kind() != Some(AnomalyKind::Duplicate) => {
+            ask(format!("{} If the results should be sorted by bytes or numbers, and exclude the end, pass --model scan", found.sentence))
+        }
+        Verdict::Valid if claim_of(history, level, Claim::PerKey) == Claim::PerKey => match check(history, Claim::Atomic, options) {
+            atomic if atomic.verdict == Verdict::Valid => atomic,
+            _ => ask("each key is linearizable, but the ranges were not shown to be atomic; pass --model atomic-scan if they should be, or else --model scan".to_owned()),
+        },
+        _ => found,
+    }
+}
+
+/// `otherwise` applies to a history without transactions, unless a level was asked for.
+pub(crate) fn claim_of(history: &History, level: Option<IsolationLevel>, otherwise: Claim) -> Claim {
+    let has_transactions = history.operations.iter().any(|one| one.f == Function::Txn);
+    level
+        .or(has_transactions.then(IsolationLevel::default))
+        .map_or(otherwise, Claim::Isolation)
+}
+
+fn worse(first: Classified, second: impl FnOnce() -> Option<Classified>) -> Classified {
+    let second = (first.verdict != Verdict::Invalid).then(second).flatten();
+    second
+        .filter(|second| second.verdict >= first.verdict)
+        .unwrap_or(first)
+}
+
+struct Checker<'a> {
+    history: &'a History,
+    accesses: &'a Accesses,
+    options: &'a Options,
+}
+
+impl Checker<'_> {
+    fn check(&self, claim: Claim) -> Classified {
+        match claim {
+            Claim::PerKey => {
+                let expanded = Expanded::per_key(self.history, self.accesses);
+                let found = linearizability::classify(&expanded.history, &Cell::key_value(), self.options);
+                expanded.restore(found, self.history, self.accesses)
+            }
+            // A single key gives the simpler counterexample.
+            Claim::Atomic => worse(self.check(Claim::PerKey), || {
+                Some(self.check_level(IsolationLevel::STRICT_SERIALIZABLE, false))
+            }),
+            Claim::Isolation(level) => {
+                let found = self.check_level(level, false);
+                let is_write_skew = |one: &Classified| one.kind() == Some(AnomalyKind::G2Item);
+                match (is_write_skew(&found) && forbids_phantoms(level))
+                    .then(|| self.check_level(level, true))
+                    .filter(is_write_skew)
+                {
+                    Some(phantom) => as_phantom(phantom, &found, level),
+                    None => found,
+                }
+            }
+        }
+    }
+
+    fn check_level(&self, level: IsolationLevel, only_absences: bool) -> Classified {
+        let expanded = Expanded::transactions(self.history, self.accesses, level, only_absences);
+        let found = TransactionModel::RwRegister.classify(&expanded.history, level, &self.options.budget);
+        expanded.restore(found, self.history, self.accesses)
+    }
+}
+
+/// Names a write skew that rests only on keys that scans did not find.
+fn as_phantom(mut phantom: Classified, all: &Classified, level: IsolationLevel) -> Classified {
+    phantom.sentence =
+        format!("Not {level}: a phantom (G2). Each transaction's scan missed a key that the next one wrote.");
+    phantom.witnesses.truncate(1);
+    for title in phantom
+        .witnesses
+        .iter_mut()
+        .filter_map(|witness| witness.story.first_mut())
+    {
+        "A phantom (G2):".clone_into(title);
+    }
+    let others = all
+        .anomalies()
+        .into_iter()
+        .map(|one| one.kind)
+        .filter(|kind| *kind != AnomalyKind::G2Item);
+    Classified::new(phantom.finding, [AnomalyKind::G2].into_iter().chain(others))
+}

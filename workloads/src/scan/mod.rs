@@ -1,0 +1,309 @@
+//! The workloads `scan` and `txn-scan`: ranges, writes and deletes on small groups of adjacent keys.
+//!
+//! ```text
+//! {"f": "scan", "value": ["s000001k2", "s000001k8", 2, false]}      then      [["s000001k3", 7], ["s000001k6", 5]]
+//! {"f": "txn", "value": [["scan", ["s000001k0", "s000001k8", null, false], null], ["delete", "s000001k3", null]]}
+//! ```
+
+mod access;
+mod check;
+mod expand;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use perjury_checker::anomaly::Classified;
+use perjury_checker::history::access::{elements_of, is_ok};
+use perjury_checker::transactions::IsolationLevel;
+use perjury_checker::{Function, History, Key, Value};
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use serde::Deserialize;
+
+use crate::common::{self, FINAL_KEYS, ValueGenerator};
+use crate::transactions::{step, transaction_call};
+use crate::{Call, Gap, GapKind, MinimumCoverage, Options, Updates, Workload};
+pub use check::{Claim, check, has_ranges};
+pub(crate) use check::{check_undeclared, claim_of};
+
+/// The name of the operation, of the step and of the workload.
+pub const SCAN: &str = "scan";
+/// The name of the operation and of the step.
+pub const DELETE_RANGE: &str = "delete_range";
+/// The name of the workload.
+pub const TXN_SCAN: &str = "txn-scan";
+
+/// A key ends with one digit, and so does the end of a range. Such keys have the same order in every collation.
+const KEYS_PER_GROUP: u8 = 8;
+const GROUPS: usize = 2;
+/// Short-lived groups keep the search small, and have many keys that were never written.
+const CALLS_PER_GROUP: usize = 40;
+
+/// What a system's scans can do besides listing a prefix.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[allow(missing_docs, reason = "these are the words of `supports`")]
+pub enum Feature {
+    Bounds,
+    Limit,
+    Descending,
+    DeleteRange,
+}
+
+/// A step that not every system's transactions have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[allow(missing_docs, reason = "these are the words of `txn_steps`")]
+pub enum TxnStep {
+    Scan,
+    Delete,
+    DeleteRange,
+}
+
+/// The workloads `scan` and `txn-scan`.
+#[derive(Clone, Debug)]
+pub struct ScanWorkload {
+    claim: Claim,
+    supports: BTreeSet<Feature>,
+    steps: BTreeSet<TxnStep>,
+    groups: usize,
+    calls: usize,
+    values: ValueGenerator,
+    /// The keys that were written, in groups that do so only once.
+    written: BTreeSet<Key>,
+    reads_all_keys: bool,
+    updates: Updates,
+}
+
+/// Adjacent keys.
+pub struct Group {
+    /// What they all begin with.
+    pub prefix: Key,
+}
+
+impl Group {
+    /// The group with this number.
+    pub fn new(number: usize) -> Self {
+        Group {
+            prefix: format!("s{number:06}k").into(),
+        }
+    }
+
+    /// One of its keys.
+    pub fn key(&self, index: u8) -> Key {
+        format!("{}{index}", self.prefix).into()
+    }
+
+    /// The argument of a scan or a range delete.
+    pub fn range(&self, [start, end]: [u8; 2], limit: Option<i64>, descending: bool) -> Value {
+        vec![
+            Value::Text(self.key(start)),
+            Value::Text(self.key(end)),
+            limit.map_or(Value::Nil, Value::Int),
+            Value::Bool(descending),
+        ]
+        .into()
+    }
+
+    /// A scan or a range delete.
+    fn call(&self, f: &str, range: Value) -> Call {
+        Call {
+            f: f.into(),
+            key: self.prefix.clone(),
+            value: range,
+        }
+    }
+}
+
+/// The bounds of a whole group.
+pub const WHOLE: [u8; 2] = [0, KEYS_PER_GROUP];
+
+/// Whether transactions may write a key that others delete. At weaker levels, SQL detects conflicts by row, and the write may create a new one.
+pub fn may_reuse_deleted_keys(level: IsolationLevel) -> bool {
+    expand::implies(level, "serializable")
+}
+
+fn range_step(f: &str, range: Value) -> Value {
+    vec![f.into(), range, Value::Nil].into()
+}
+
+impl ScanWorkload {
+    /// With [`Claim::Isolation`], its operations are transactions, which may have these `steps`.
+    pub fn new(
+        claim: Claim,
+        supports: BTreeSet<Feature>,
+        steps: BTreeSet<TxnStep>,
+        options: &Options,
+    ) -> Self {
+        ScanWorkload {
+            claim,
+            supports,
+            steps,
+            groups: options.keys.unwrap_or(GROUPS).max(1),
+            calls: 0,
+            written: BTreeSet::new(),
+            values: ValueGenerator::new(None),
+            reads_all_keys: options.reads_all_keys,
+            updates: match claim {
+                Claim::Isolation(_) => Updates::default(),
+                _ => Updates::named(["write", "delete", DELETE_RANGE].into_iter()),
+            },
+        }
+    }
+
+    fn has_transactions(&self) -> bool {
+        matches!(self.claim, Claim::Isolation(_))
+    }
+
+    fn first_group(&self) -> usize {
+        self.calls / CALLS_PER_GROUP
+    }
+
+    fn bounds(&self, rng: &mut ChaCha8Rng) -> [u8; 2] {
+        let start = rng.random_range(0..KEYS_PER_GROUP);
+        match self.supports.contains(&Feature::Bounds) && rng.random_bool(0.6) {
+            true => [start, rng.random_range(start..KEYS_PER_GROUP) + 1],
+            false => WHOLE,
+        }
+    }
+
+    fn query(&self, group: &Group, rng: &mut ChaCha8Rng) -> Value {
+        let limit = (self.supports.contains(&Feature::Limit) && rng.random_bool(0.3))
+            .then(|| rng.random_range(1..=3));
+        group.range(
+            self.bounds(rng),
+            limit,
+            self.supports.contains(&Feature::Descending) && rng.random_bool(0.3),
+        )
+    }
+
+    /// A delete follows a read of its keys, which shows whether it had anything to delete.
+    fn transaction(&mut self, number: usize, rng: &mut ChaCha8Rng) -> Call {
+        let group = &Group::new(number);
+        let may_reuse = matches!(self.claim, Claim::Isolation(level) if may_reuse_deleted_keys(level));
+        let writes_once = !may_reuse && number.is_multiple_of(2);
+        let has = |step| self.steps.contains(&step) && (may_reuse || writes_once);
+        let mut steps = Vec::from_iter(
+            rng.random_bool(0.7)
+                .then(|| range_step(SCAN, self.query(group, rng))),
+        );
+        for _ in 0..rng.random_range(usize::from(steps.is_empty())..=2) {
+            let key = group.key(rng.random_range(0..KEYS_PER_GROUP));
+            match rng.random_range(0..20) {
+                0 if has(TxnStep::DeleteRange) => {
+                    let range = group.range(self.bounds(rng), None, false);
+                    steps.extend([SCAN, DELETE_RANGE].map(|f| range_step(f, range.clone())));
+                }
+                1..5 if has(TxnStep::Delete) => {
+                    steps.extend(["r", "delete"].map(|f| step(f, &key, Value::Nil)))
+                }
+                _ if writes_once && !self.written.insert(key.clone()) => {
+                    steps.push(step("r", &key, Value::Nil))
+                }
+                _ => steps.push(step("w", &key, self.values.next(rng).into())),
+            }
+        }
+        steps.extend(
+            rng.random_bool(0.2)
+                .then(|| range_step(SCAN, self.query(group, rng))),
+        );
+        transaction_call(steps)
+    }
+}
+
+impl Workload for ScanWorkload {
+    fn name(&self) -> &'static str {
+        if self.has_transactions() { TXN_SCAN } else { SCAN }
+    }
+
+    fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
+        self.calls += 1;
+        let number = self.first_group() + rng.random_range(0..self.groups);
+        if self.has_transactions() {
+            return self.transaction(number, rng);
+        }
+        let group = Group::new(number);
+        let key = group.key(rng.random_range(0..KEYS_PER_GROUP));
+        match rng.random_range(0..25) {
+            0 if self.supports.contains(&Feature::DeleteRange) => {
+                group.call(DELETE_RANGE, group.range(self.bounds(rng), None, false))
+            }
+            0..4 => Call {
+                f: Function::Delete,
+                key,
+                value: Value::Nil,
+            },
+            4..14 => Call {
+                f: Function::Write,
+                key,
+                value: self.values.next(rng).into(),
+            },
+            14..16 => common::read(key),
+            _ => group.call(SCAN, self.query(&group, rng)),
+        }
+    }
+
+    fn updates(&self) -> Updates {
+        self.updates.clone()
+    }
+
+    fn final_calls(&mut self) -> Vec<Call> {
+        let end = self.first_group() + self.groups;
+        let first = if self.reads_all_keys {
+            0
+        } else {
+            end.saturating_sub(FINAL_KEYS)
+        };
+        let read = |group: Group| match self.has_transactions() {
+            // Weak levels let a scan miss keys.
+            true => {
+                let reads = (0..KEYS_PER_GROUP).map(|index| step("r", &group.key(index), Value::Nil));
+                transaction_call(
+                    reads
+                        .chain([range_step(SCAN, group.range(WHOLE, None, false))])
+                        .collect(),
+                )
+            }
+            false => group.call(SCAN, group.range(WHOLE, None, false)),
+        };
+        (first..end).map(Group::new).map(read).collect()
+    }
+
+    fn retries_unknown(&self) -> bool {
+        false
+    }
+
+    fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
+        vec![check(history, self.claim, options)]
+    }
+
+    fn minimum_coverage(&self) -> MinimumCoverage {
+        match self.has_transactions() {
+            true => common::minimum(&[(Function::Txn, 20)]),
+            false => common::minimum(&[(SCAN.into(), 10), (Function::Write, 10), (Function::Delete, 2)]),
+        }
+    }
+
+    fn coverage_gap(&self, history: &History) -> Option<Gap> {
+        ["w", "delete", DELETE_RANGE, SCAN].into_iter().find_map(|name| {
+            let word = Value::from(name);
+            let has_step = |steps: &Value| {
+                elements_of(steps)
+                    .iter()
+                    .any(|step| elements_of(step).first() == Some(&word))
+            };
+            let mut invoked = history
+                .operations
+                .iter()
+                .filter(|one| one.f.name() == name || has_step(&one.argument));
+            let count = invoked.clone().count();
+            (count >= 10 && !invoked.any(is_ok)).then(|| {
+                Gap::new(
+                    GapKind::TooFewOperations,
+                    format!("none of {count} operations with `{name}` succeeded"),
+                )
+            })
+        })
+    }
+}

@@ -1,0 +1,275 @@
+//! Runs programs on a small engine that knows only the requests, with and without bugs.
+
+use std::collections::BTreeMap;
+
+use perjury_checker::anomaly::{AnomalyKind, Classified};
+use perjury_checker::{Completion, History, Moment, Operation, Outcome, Verdict};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde_json::{Value as Json, json};
+
+use super::*;
+use crate::size::size;
+
+type Store = BTreeMap<String, Json>;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+enum Kind {
+    #[default]
+    FirstWriterWins,
+    /// Repeats its reads at the commit, and lets blind writes overlap.
+    Validating,
+    NoConflicts,
+    LiveCursor,
+    LimitCountsTombstones,
+    NoUndo,
+    TornTimeout,
+}
+
+#[derive(Clone, Default)]
+struct Txn {
+    snapshot: Store,
+    writes: Store,
+    saved: Store,
+    reads: Vec<Json>,
+}
+
+#[derive(Default)]
+struct Engine {
+    kind: Kind,
+    store: Store,
+    txns: BTreeMap<String, Txn>,
+    cursors: BTreeMap<String, Vec<Json>>,
+}
+
+fn text(json: &Json) -> String {
+    json.as_str().unwrap_or_default().to_owned()
+}
+
+/// Includes tombstones.
+fn entries(store: &Store, query: &Json) -> Vec<Json> {
+    let keys = if query["f"] == "get" {
+        text(&query["key"])..=text(&query["key"])
+    } else {
+        text(&query["start"])..=text(&query["last"])
+    };
+    let mut entries = Vec::from_iter(store.range(keys).map(|pair| json!(pair)));
+    if query["descending"] == true {
+        entries.reverse();
+    }
+    entries
+}
+
+fn live(entries: impl IntoIterator<Item = Json>) -> Vec<Json> {
+    entries.into_iter().filter(|entry| !entry[1].is_null()).collect()
+}
+
+impl Engine {
+    /// `None` is a definite failure.
+    fn run(&mut self, step: &Json) -> Option<Json> {
+        let keep = step["keep"].as_array()?;
+        self.txns.retain(|name, _| keep.contains(&json!(name)));
+        self.cursors.retain(|name, _| keep.contains(&json!(name)));
+        let (f, name, cursor) = (step["f"].as_str()?, text(&step["txn"]), text(&step["cursor"]));
+        let limit = step["limit"].as_u64().map_or(usize::MAX, |limit| limit as usize);
+        let mut txn = if f == "begin" || name.is_empty() {
+            Txn {
+                snapshot: self.store.clone(),
+                ..Txn::default()
+            }
+        } else {
+            self.txns.remove(&name)?
+        };
+        let found = || {
+            entries(
+                &txn.snapshot
+                    .clone()
+                    .into_iter()
+                    .chain(txn.writes.clone())
+                    .collect(),
+                step,
+            )
+        };
+        let mut result = Json::Null;
+        match f {
+            "get" => result = json!(found())[0][1].clone(),
+            "scan" if self.kind == Kind::LimitCountsTombstones => {
+                result = json!(live(found().into_iter().take(limit)))
+            }
+            "scan" => result = live(found()).into_iter().take(limit).collect(),
+            "open" => drop(self.cursors.insert(cursor.clone(), live(found()))),
+            "write" => txn.writes.extend(
+                step["changes"]
+                    .as_array()?
+                    .iter()
+                    .map(|pair| (text(&pair[0]), pair[1].clone())),
+            ),
+            "savepoint" => txn.saved = txn.writes.clone(),
+            "undo" if self.kind != Kind::NoUndo => txn.writes = txn.saved.clone(),
+            _ => {}
+        }
+        txn.reads
+            .extend(matches!(f, "get" | "scan").then(|| step.clone()));
+        if !cursor.is_empty() {
+            let left = self.cursors.get_mut(&cursor)?;
+            left.retain(|entry| text(&entry[0]) >= text(&step["seek"]));
+            let is_live = self.kind == Kind::LiveCursor && name.is_empty();
+            let rows = left.drain(..limit.min(left.len())).map(|entry| {
+                if is_live {
+                    json!([entry[0], self.store[&text(&entry[0])]])
+                } else {
+                    entry
+                }
+            });
+            result = json!(live(rows));
+        }
+        if f == "commit" || name.is_empty() {
+            self.commit(txn)?;
+        } else {
+            self.txns.insert(name, txn);
+        }
+        Some(result)
+    }
+
+    fn commit(&mut self, txn: Txn) -> Option<()> {
+        let may_commit = match self.kind {
+            Kind::NoConflicts => true,
+            Kind::Validating => {
+                txn.writes.is_empty()
+                    || txn
+                        .reads
+                        .iter()
+                        .all(|query| live(entries(&txn.snapshot, query)) == live(entries(&self.store, query)))
+            }
+            _ => txn
+                .writes
+                .keys()
+                .all(|key| txn.snapshot.get(key) == self.store.get(key)),
+        };
+        may_commit.then(|| self.store.extend(txn.writes))
+    }
+}
+
+/// Some requests or their responses get lost, and sometimes the engine restarts unnoticed.
+fn run(kind: Kind, level: &str, script: Vec<Step>, steps: usize) -> (Classified, History) {
+    let supports = [
+        Feature::Transactions,
+        Feature::Savepoints,
+        Feature::Cursors,
+        Feature::Seek,
+        Feature::Descending,
+        Feature::Reopen,
+    ];
+    let config = Config {
+        supports: supports.into(),
+        snapshot: Some(Snapshot::Begin),
+        ..Config::default()
+    };
+    let options = Options {
+        isolation: level.parse().unwrap(),
+        keys: Some(6),
+        ..Options::default()
+    };
+    let (mut workload, mut history) = (TableWorkload::new(config, script, &options), History::default());
+    let (mut engines, mut rng) = (BTreeMap::new(), ChaCha8Rng::seed_from_u64(1));
+    for id in 0..steps {
+        let call = workload.next_step(&mut rng);
+        let engine = engines.entry(call.key.clone()).or_insert_with(|| Engine {
+            kind,
+            ..Engine::default()
+        });
+        let step = Step::parse(&call.f, &call.value).unwrap();
+        let (mut request, mut completion) = (step.request(&call.key, false), Completion::pending());
+        match rng.random_range(0..if kind == Kind::TornTimeout { 20 } else { 400 }) {
+            0 => {}
+            1 => {
+                request["changes"]
+                    .as_array_mut()
+                    .filter(|_| kind == Kind::TornTimeout)
+                    .map(Vec::pop);
+                engine.run(&request);
+            }
+            event => {
+                engine.txns.retain(|_, _| event != 2);
+                let result = engine
+                    .run(&request)
+                    .map(|response| step.result(&call.key, false, &response).unwrap());
+                (completion.outcome, completion.value) =
+                    result.map_or((Outcome::Fail, call.value.clone()), |value| (Outcome::Ok, value));
+            }
+        }
+        let at = |index: usize| Moment {
+            index: index as u64,
+            time: 0,
+        };
+        completion.at = Some(at(2 * id + 1));
+        let operation = Operation {
+            id,
+            process: 0,
+            f: call.f,
+            key: Some(call.key),
+            argument: call.value,
+            node: None,
+            invoked: at(2 * id),
+            completion,
+        };
+        workload.on_completed(&operation);
+        history.operations.push(operation);
+    }
+    (workload.check(&history, &Default::default()).remove(0), history)
+}
+
+#[test]
+fn correct_engines_pass() {
+    for (kind, level) in [
+        (Kind::FirstWriterWins, "snapshot-isolation"),
+        (Kind::Validating, "serializable"),
+        (Kind::NoConflicts, "read-committed"),
+    ] {
+        let (found, _) = run(kind, level, Vec::new(), size(8_000, 500_000));
+        assert_eq!(
+            found.verdict,
+            Verdict::Valid,
+            "{kind:?}: {}, {:#?}",
+            found.sentence,
+            found.witnesses.first().map(|one| &one.story)
+        );
+    }
+}
+
+#[test]
+fn each_bug_shrinks_to_a_few_steps_that_repeat_it() {
+    for (kind, level, anomaly) in [
+        (Kind::FirstWriterWins, "serializable", AnomalyKind::G2),
+        (Kind::NoConflicts, "snapshot-isolation", AnomalyKind::LostUpdate),
+        (Kind::NoConflicts, "serializable", AnomalyKind::LostUpdate),
+        (Kind::LiveCursor, "snapshot-isolation", AnomalyKind::WrongFetch),
+        (
+            Kind::LimitCountsTombstones,
+            "snapshot-isolation",
+            AnomalyKind::WrongLimit,
+        ),
+        (Kind::NoUndo, "snapshot-isolation", AnomalyKind::WrongRows),
+    ] {
+        let (_, history) = run(kind, level, Vec::new(), 10_000);
+        let name = format!("table: {}", anomaly.name().unwrap());
+        let program = failing_program(&history, level.parse().unwrap(), &name).expect(&name);
+        assert!(program.len() <= 11, "{kind:?}: {}", program.len());
+        let stored = parse_program(&program.iter().map(Step::fields).collect()).unwrap();
+        assert_eq!(run(kind, level, stored.clone(), 30).0.kind(), Some(anomaly));
+        assert_eq!(
+            run(Kind::Validating, "serializable", stored, 100).0.verdict,
+            Verdict::Valid
+        );
+    }
+}
+
+#[test]
+fn an_indeterminate_write_is_still_atomic() {
+    assert_eq!(
+        run(Kind::TornTimeout, "snapshot-isolation", Vec::new(), 3_000)
+            .0
+            .verdict,
+        Verdict::Invalid
+    );
+}
