@@ -12,6 +12,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -53,13 +54,60 @@ def version() -> str:
     return options.split("rocksdb_version=")[1].split()[0]
 
 
-def scan(prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
-    cursor = db.iter()
-    cursor.seek(prefix)
-    while cursor.valid() and cursor.key().startswith(prefix):
-        yield cursor.key(), cursor.value()
-        cursor.next()
-    cursor.status()  # raises the error that ended the scan, if any
+class Cursor:
+    """The entries from `start` up to, but not including, `end`."""
+
+    def __init__(self, start: bytes, end: bytes, descending: bool = False) -> None:
+        # In rocksdict 0.3.29, iterator bounds do not work, and a snapshot's iterator sees later writes.
+        self.start, self.end, self.rows = start, end, db.iter()
+        self.advance = self.rows.prev if descending else self.rows.next
+        if descending:
+            self.rows.seek_for_prev(end)
+            if self.rows.valid() and self.rows.key() == end:
+                self.rows.prev()
+        else:
+            self.rows.seek(start)
+
+    def __iter__(self) -> Iterator[tuple[bytes, bytes]]:
+        while self.rows.valid() and self.start <= self.rows.key() < self.end:
+            entry = self.rows.key(), self.rows.value()
+            self.advance()
+            yield entry
+        self.rows.status()  # raises the error that ended the scan, if any
+
+    def fetch(self, limit: int | None = None, seek: str | None = None) -> list[tuple[str, Any]]:
+        if seek:
+            self.rows.seek(seek.encode())
+        return [(key.decode(), json.loads(value)) for key, value in islice(self, limit)]
+
+
+cursors: dict[str, Cursor] = {}
+
+
+def scan(prefix: bytes) -> Cursor:
+    return Cursor(prefix, prefix + b"\xff")
+
+
+def table(f: str, cursor: str, keep: list[str], variant: int, **step: Any) -> tuple[int, Any]:
+    for name in cursors.keys() - keep:
+        del cursors[name]
+    match f:
+        case "write":
+            commit(dict(step["changes"]))
+        case "get":
+            key = step["key"].encode()
+            return 200, json.loads((db.get([key])[0] if variant % 2 else db.get(key)) or b"null")
+        case "scan" | "open":
+            end = step["last"] + "\0" if variant % 2 else step["end"]
+            rows = Cursor(step["start"].encode(), end.encode(), step["descending"])
+            if cursor:
+                cursors[cursor] = rows
+            return 200, rows.fetch(step["limit"])
+        case "fetch" if cursor in cursors:
+            return 200, cursors[cursor].fetch(step["limit"], step["seek"])
+        case _:
+            return 409, "unknown step or cursor"
+    return 200, None
 
 
 def transact(steps: list[list[Any]]) -> Any:
@@ -73,6 +121,16 @@ def transact(steps: list[list[Any]]) -> Any:
         match step:
             case ["r", key, *_]:
                 results.append(read(key))
+            case ["scan", [start, end, limit, descending], *_]:
+                own = {key: value for key, value in writes.items() if start <= key < end}
+                rows = Cursor(start.encode(), end.encode(), descending).fetch(None if own else limit)
+                if own:
+                    rows = sorted((row for row in (dict(rows) | own).items() if row[1] is not None), reverse=descending)
+                results.append(rows[:limit])
+            case ["delete_range", [start, end, *_], *_] if len(steps) == 1:
+                db.delete_range(start.encode(), end.encode(), SYNCED)
+            case ["delete", key, *_]:
+                writes[key] = None
             case ["scan", prefix]:
                 results.append([json.loads(value) for _, value in scan(prefix.encode())])
             case ["cas", key, new, old]:
@@ -128,10 +186,14 @@ def exit_on_error(action: str) -> Iterator[None]:
 
 def route(path: str, request: Any) -> tuple[int, Any]:
     global db
-    with transactions if path in ("txn", "integrity") else maintenance, exit_on_error(path):
+    if path == "table" and request["f"] in ("maintain", "reopen"):
+        path = request.get("task", "reopen")
+    with transactions if path in ("txn", "table", "integrity") else maintenance, exit_on_error(path):
         match path:
             case "txn":
                 return 200, transact(request["steps"])
+            case "table":
+                return table(**request)
             case "integrity":
                 return 200, find_damage()
             case "version":
@@ -144,6 +206,7 @@ def route(path: str, request: Any) -> tuple[int, Any]:
                 checkpoint()
             case "reopen":
                 with transactions, exit_on_error(path):
+                    cursors.clear()
                     db.close()
                     db = open_database()
             case _:
@@ -157,7 +220,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         length = int(self.headers.get("Content-Length", 0))
-        request = json.loads(self.rfile.read(length)) if length or self.path == "/txn" else None
+        request = json.loads(self.rfile.read(length)) if length or self.path in ("/txn", "/table") else None
         status, result = route(self.path[1:], request)
         body = json.dumps(result).encode()
         self.wfile.write(b"HTTP/1.1 %d \r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body))

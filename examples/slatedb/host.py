@@ -37,30 +37,63 @@ SETTINGS = {
 }
 
 
+class RejectedError(Exception):
+    """The request definitely failed."""
+
+
 class Concatenate(slate.MergeOperator):
     def merge(self, key: bytes, existing_value: bytes | None, operand: bytes) -> bytes:
         return (existing_value or b"") + operand
 
 
-async def scan(source: Any, only: bytes | None = None, order: str = "ASCENDING") -> Any:
+def choose(option: str, *ways: str) -> str:
+    return random.choice(ways) if OPTIONS[option] == "mixed" else OPTIONS[option]
+
+
+def between(start: bytes | None = None, end: bytes | None = None, inclusive: bool = False) -> Any:
+    return slate.KeyRange(start=start, start_inclusive=True, end=end, end_inclusive=inclusive)
+
+
+async def scan(source: Any, keys: Any, descending: bool = False, variant: int | None = None) -> Any:
+    rng = random.Random(variant)
     options = slate.ScanOptions(
         durability_filter=slate.DurabilityLevel.MEMORY,
         dirty=False,
-        read_ahead_bytes=random.choice([1, 65536]),
-        cache_blocks=random.random() < 0.5,
+        read_ahead_bytes=rng.choice([1, 65536]),
+        cache_blocks=rng.random() < 0.5,
         max_fetch_tasks=2,
-        order=slate.IterationOrder[order],
+        order=slate.IterationOrder.DESCENDING if descending else slate.IterationOrder.ASCENDING,
     )
-    # A range of exactly one key would be served as a point read.
-    keys = slate.KeyRange(start=only, start_inclusive=True, end=only and only + b" ", end_inclusive=True)
     return await source.scan_with_options(keys, options)
+
+
+async def fetch(rows: Any, limit: int | None) -> list[Any]:
+    pairs: list[Any] = []
+    while len(pairs) != limit and (row := await rows.next()):
+        pairs.append((row.key.decode(), decode(row.value)))
+    return pairs
+
+
+async def await_durable(db: Any, write: Any, flush: bool = False) -> None:
+    """Reads may see data that is not durable yet, or come from a fenced writer. A later write rules out both."""
+    write = write or await db.put(b"barrier", b"0")
+    if hasattr(write, "await_durable"):  # in 0.15, the write itself waits
+        if flush:
+            await db.flush()
+        await write.await_durable()
+
+
+def put(target: Any, key: str, value: Any) -> Any:
+    return target.delete(key.encode()) if value is None else target.put(key.encode(), json.dumps(value).encode())
 
 
 async def get(source: Any, key: bytes) -> bytes:
     """Reads a key in the way that the option `reads` selects."""
-    if OPTIONS["reads"] == "get":
+    way = choose("reads", "get", "ascending", "descending", "seek")
+    if way == "get":
         return await source.get(key) or b""
-    rows = await (scan(source) if OPTIONS["reads"] == "seek" else scan(source, key, OPTIONS["reads"].upper()))
+    # A range of exactly one key would be served as a point read.
+    rows = await scan(source, between() if way == "seek" else between(key, key + b" ", True), way == "descending")
     row = await rows.next()
     while row and row.key < key:
         if random.random() < 0.5:
@@ -74,10 +107,55 @@ def decode(stored: bytes) -> Any:
     return json.loads(b"[%s]" % stored[:-1] if stored.endswith(b",") else stored or b"null")
 
 
+async def run_step(db: Any, handles: dict[str, Any], f: str, txn: str, cursor: str, variant: int, **step: Any) -> Any:
+    """Runs a step of the workload `table`. `handles` has the open transactions and cursors."""
+    if f == "begin":
+        handles[txn] = await db.begin(slate.IsolationLevel.SERIALIZABLE_SNAPSHOT)
+    if (txn and txn not in handles) or (f == "fetch" and cursor not in handles):
+        raise RejectedError("unknown transaction or cursor")
+    source, result, write = handles.get(txn, db), None, None
+    is_read = not txn and f in ("get", "scan", "open")
+    if is_read and variant % 3 == 0:
+        source = await db.snapshot()
+    match f:
+        case "get":
+            result = decode(await source.get(step["key"].encode()) or b"")
+        case "scan" | "open":
+            inclusive = variant % 2 == 1
+            keys = between(step["start"].encode(), step["last" if inclusive else "end"].encode(), inclusive)
+            rows = await scan(source, keys, step["descending"], variant)
+            if cursor:
+                handles[cursor] = rows, source  # a snapshot has to outlive its cursor
+            result = await fetch(rows, step["limit"])
+        case "fetch":
+            rows, _ = handles[cursor]
+            if step["seek"]:
+                await rows.seek(step["seek"].encode())
+            result = await fetch(rows, step["limit"])
+        case "write" if txn:
+            for change in step["changes"]:
+                await put(source, *change)
+        case "write" if step["changes"]:
+            batch = slate.WriteBatch()
+            for change in step["changes"]:
+                put(batch, *change)
+            write = await db.write(batch)
+        case "commit":
+            write = await handles.pop(txn).commit()
+        case "rollback":
+            await handles.pop(txn).rollback()
+    # The writes of earlier steps are durable, so a read needs a barrier only if another writer may have fenced this one.
+    if write or (OPTIONS["writers"] != "1" and (is_read or f == "begin")):
+        await await_durable(db, write, flush=True)
+    return result
+
+
 class Writer:
-    """Each method serves the path of its name."""
+    """A path is served by the method of its name."""
 
     db: Any
+    handles: dict[str, Any]
+    stepping, reopening = asyncio.Lock(), asyncio.Lock()
 
     async def open(self) -> None:
         builder, settings = slate.DbBuilder(PATH, STORE), slate.Settings.default()
@@ -85,31 +163,50 @@ class Writer:
             settings.set(name, json.dumps(value))
         builder.with_settings(settings)
         builder.with_sst_block_size(slate.SstBlockSize.BLOCK1_KIB)
-        if OPTIONS["appends"] == "merge":
+        if OPTIONS["appends"] != "put":
             builder.with_merge_operator(Concatenate())
-        self.db = await builder.build()
+        self.db, self.handles = await builder.build(), {}
+
+    async def require_open(self) -> None:
+        if self.db.status().close_reason:
+            await asyncio.sleep(0.1)
+            raise RejectedError("closed")
+
+    async def table(self, f: str, keep: list[str], **step: Any) -> Any:
+        async with self.stepping:
+            await self.require_open()
+            self.handles = {name: handle for name, handle in self.handles.items() if name in keep}
+            if f == "maintain":
+                return await getattr(self, step["task"])()
+            if f == "reopen":
+                async with self.reopening:
+                    await self.close()
+                    return await self.open()
+            return await run_step(self.db, self.handles, f, **step)
 
     async def txn(self, steps: list[Any], abort: bool = False, pause_ms: int = 0) -> Any:
+        await self.require_open()
         db, reads = self.db, []
         txn = await db.begin(slate.IsolationLevel.SERIALIZABLE_SNAPSHOT)
         for f, name, value in steps:
-            key, encoded = name.encode(), json.dumps(value).encode()
+            key, encoded = str(name).encode(), json.dumps(value).encode()
             if f == "r":
                 reads.append(decode(await get(txn, key)))
-            elif f == "w":
-                await (txn.delete(key) if value is None else txn.put(key, encoded))
+            elif f == "scan":
+                start, end, limit, descending = name
+                reads.append(await fetch(await scan(txn, between(start.encode(), end.encode()), descending), limit))
+            elif f in ("w", "delete"):
+                await put(txn, name, value)
             elif f == "add":
                 await txn.put(key, b"%d" % (int(await get(txn, key) or 0) + value))
-            elif OPTIONS["appends"] == "merge":
+            elif choose("appends", "put", "merge") == "merge":
                 await txn.merge(key, encoded + b",")
             else:
                 await txn.put(key, await get(txn, key) + encoded + b",")
             await asyncio.sleep(pause_ms / 1000 / len(steps))
         if abort:
             return await txn.rollback()
-        # Reads may see data that is not durable yet, or come from a fenced writer. A later write rules out both.
-        write = await txn.commit() or await db.put(b"barrier", b"0")
-        await write.await_durable()
+        await await_durable(db, await txn.commit())
         return reads[0] if len(reads) == 1 else reads
 
     async def flush(self) -> None:
@@ -140,8 +237,8 @@ class Writer:
         """Compares a full scan of a snapshot with point reads."""
         while self.db.status().close_reason:  # a fenced writer has to wait for its turn
             await asyncio.sleep(0.1)
-        snapshot, descending = await self.db.snapshot(), OPTIONS["reads"] == "descending"
-        rows, keys, problems = await scan(snapshot, order="DESCENDING" if descending else "ASCENDING"), [], []
+        snapshot, descending = await self.db.snapshot(), choose("reads", "ascending", "descending") == "descending"
+        rows, keys, problems = await scan(snapshot, between(), descending), [], []
         while row := await rows.next():
             keys.append(row.key)
             if row.value != await snapshot.get(row.key):
@@ -159,10 +256,9 @@ async def serve(requests: asyncio.StreamReader, responses: asyncio.StreamWriter)
             length = int(head[head.index("content-length:") + 1]) if "content-length:" in head else 0
             arguments = json.loads(await requests.readexactly(length) or "{}")
             try:
-                if head[1] == "/txn" and writer.db.status().close_reason:
-                    status, result = 409, await asyncio.sleep(0.1, "closed")
-                else:
-                    status, result = 200, await getattr(writer, head[1][1:])(**arguments)
+                status, result = 200, await getattr(writer, head[1][1:])(**arguments)
+            except RejectedError as error:
+                status, result = 409, str(error)
             except slate.Error.Transaction:
                 status, result = 409, "conflict"
             except slate.Error as error:
@@ -180,10 +276,13 @@ async def main() -> None:
         try:
             await writer.open()
             server = server or await asyncio.start_server(serve, sys.argv[1], int(sys.argv[2]))
-            while not writer.db.status().close_reason:
+            while True:
                 await asyncio.sleep(0.2)
-                if OPTIONS["wal"] == "off":
-                    await writer.flush()
+                async with writer.reopening:
+                    if writer.db.status().close_reason:
+                        break
+                    if OPTIONS["wal"] == "off":
+                        await writer.flush()
             await writer.close()
         except slate.Error as error:
             print("writer stopped:", repr(error))

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use fjall::compaction::Leveled;
 use fjall::{
     KeyspaceCreateOptions, KvSeparationOptions, OptimisticTxDatabase, OptimisticTxKeyspace,
-    OptimisticWriteTx, PersistMode, Readable,
+    OptimisticWriteTx, PersistMode, Readable, Snapshot,
 };
 
-use crate::engine::{Engine, Entry, Result, Transaction, setting};
+use crate::engine::{Engine, Range, Result, Transaction, Visitor, setting};
 
 struct Fjall {
     keyspace: OptimisticTxKeyspace,
@@ -34,7 +34,19 @@ impl Engine for Fjall {
     fn begin(&self, _writes: bool) -> Result<Box<dyn Transaction + '_>> {
         let transaction = self.database.write_tx()?.durability(Some(PersistMode::SyncAll));
         Ok(Box::new(Open {
-            transaction,
+            access: Access::Write(Box::new(transaction)),
+            keyspace: &self.keyspace,
+        }))
+    }
+
+    fn reader(&self, snapshot: bool) -> Result<Box<dyn Transaction + '_>> {
+        let access = if snapshot || !setting::<bool>("plain_reads")? {
+            Access::Snapshot(self.database.read_tx())
+        } else {
+            Access::Plain
+        };
+        Ok(Box::new(Open {
+            access,
             keyspace: &self.keyspace,
         }))
     }
@@ -55,36 +67,57 @@ impl Engine for Fjall {
     }
 }
 
+enum Access {
+    Plain,
+    Snapshot(Snapshot),
+    Write(Box<OptimisticWriteTx>),
+}
+
 struct Open<'a> {
-    transaction: OptimisticWriteTx,
+    access: Access,
     keyspace: &'a OptimisticTxKeyspace,
 }
 
 impl Transaction for Open<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        Ok(self
-            .transaction
-            .get(self.keyspace, key)?
-            .map(|value| value.to_vec()))
+        let value = match &self.access {
+            Access::Plain => self.keyspace.get(key),
+            Access::Snapshot(snapshot) => snapshot.get(self.keyspace, key),
+            Access::Write(transaction) => transaction.get(self.keyspace, key),
+        };
+        Ok(value?.map(|value| value.to_vec()))
     }
 
-    fn scan(&self, start: &[u8], end: &[u8]) -> Result<Vec<Entry>> {
-        let entries = self.transaction.range(self.keyspace, start..end).map(|entry| {
-            let (key, value) = entry.into_inner()?;
-            Ok((key.to_vec(), value.to_vec()))
-        });
-        entries.collect()
+    fn with_cursor(&self, range: &Range, visit: Visitor) -> Result<()> {
+        let mut entries = match &self.access {
+            Access::Plain => self.keyspace.inner().range::<&[u8], _>(range.bounds()),
+            Access::Snapshot(snapshot) => snapshot.range::<&[u8], _>(self.keyspace, range.bounds()),
+            Access::Write(transaction) => transaction.range::<&[u8], _>(self.keyspace, range.bounds()),
+        };
+        visit(&mut |_| {
+            let entry = range
+                .next(&mut entries)
+                .map(fjall::Guard::into_inner)
+                .transpose()?;
+            Ok(entry.map(|(key, value)| (key.to_vec(), value.to_vec())))
+        })
     }
 
     fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
+        let Access::Write(transaction) = &mut self.access else {
+            return Err("a write outside a transaction".into());
+        };
         match value {
-            Some(value) => self.transaction.insert(self.keyspace, key, value),
-            None => self.transaction.remove(self.keyspace, key),
+            Some(value) => transaction.insert(self.keyspace, key, value),
+            None => transaction.remove(self.keyspace, key),
         }
         Ok(())
     }
 
     fn commit(self: Box<Self>) -> Result<bool> {
-        Ok(self.transaction.commit()?.is_ok())
+        match self.access {
+            Access::Write(transaction) => Ok(transaction.commit()?.is_ok()),
+            _ => Ok(true),
+        }
     }
 }

@@ -1,13 +1,14 @@
-//! Serves a storage engine over HTTP: `/txn`, `/integrity`, `/version`, `/reopen`, and a path for each maintenance task.
+//! Serves a storage engine over HTTP: `/txn`, `/table`, `/integrity`, `/version`, `/reopen`, and a path for each maintenance task.
 //!
-//! Only a conflict is a definite failure (409). Any other error ends the process without a response, because the commit may be
-//! durable and the engine needs recovery. Perjury accepts that exit only during a fault that explains it.
+//! Only a conflict or an unknown name in a step is a definite failure (409). Any other error ends the process without a response,
+//! because the commit may be durable and the engine needs recovery. Perjury accepts that exit only during a fault that explains it.
 
 mod engine;
 mod fjall;
 mod operations;
 mod redb;
 mod surrealkv;
+mod table;
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -17,17 +18,21 @@ use serde_json::{Value, json};
 use touche::{Body, HttpBody, Request, Response, Server};
 
 use engine::{Engine, Result};
+use table::Sessions;
 
-struct Host<'a> {
-    name: &'a str,
-    folder: &'a Path,
+struct Host {
+    name: &'static str,
+    folder: &'static Path,
+    /// Locked before `engine`, on which each session holds a read lock.
+    sessions: Mutex<Sessions>,
     /// `None` only while it is locked for reopening.
     engine: RwLock<Option<Box<dyn Engine>>>,
     maintenance: Mutex<()>,
 }
 
-impl Host<'_> {
-    fn reopen(&self) {
+impl Host {
+    fn reopen(&self, sessions: &mut Sessions) {
+        sessions.clear();
         let mut engine = self.engine.write().unwrap();
         if let Some(old) = engine.take() {
             or_exit("close", old.close());
@@ -50,31 +55,46 @@ impl Host<'_> {
             .nth(1)
     }
 
-    fn route(&self, path: &str, body: &[u8]) -> (u16, Value) {
-        if path == "reopen" {
-            self.reopen();
+    fn maintain(&self, engine: &dyn Engine, task: &str) -> bool {
+        let _turn = self.maintenance.lock().unwrap();
+        or_exit(task, engine.maintain(task))
+    }
+
+    fn route(&'static self, path: &str, body: &[u8]) -> (u16, Value) {
+        let result = match (path, serde_json::from_slice(body)) {
+            ("version", _) => return (200, json!(self.version())),
+            ("txn", Ok(request)) => {
+                operations::transact(self.engine.read().unwrap().as_deref().unwrap(), &request)
+            }
+            ("table", Ok(step)) => table::run(self, step),
+            // The client may have disconnected in the middle of its request.
+            ("txn" | "table", Err(error)) => return (400, json!(error.to_string())),
+            (task, _) => return self.run_task(task),
+        };
+        or_exit(path, result).map_or((409, json!("conflict")), |reads| (200, reads))
+    }
+
+    fn run_task(&self, task: &str) -> (u16, Value) {
+        let mut sessions = self.sessions.lock().unwrap();
+        if task == "reopen" {
+            self.reopen(&mut sessions);
             return (200, Value::Null);
         }
         let engine = self.engine.read().unwrap();
         let engine = engine.as_deref().unwrap();
-        match path {
-            "version" => (200, json!(self.version())),
-            "integrity" => (200, json!(or_exit(path, operations::find_damage(engine)))),
-            "txn" => match serde_json::from_slice(body) {
-                Ok(request) => or_exit(path, operations::transact(engine, &request))
-                    .map_or((409, json!("conflict")), |reads| (200, reads)),
-                // The client may have disconnected in the middle of its request.
-                Err(error) => (400, json!(error.to_string())),
-            },
-            task => {
-                let _turn = self.maintenance.lock().unwrap();
-                let exists = or_exit(task, engine.maintain(task));
-                (if exists { 200 } else { 404 }, Value::Null)
-            }
+        // A task that waits for sessions has to end them. Any other runs concurrently with their steps.
+        if engine.takes_locks() {
+            sessions.clear();
+        } else {
+            drop(sessions);
+        }
+        match task {
+            "integrity" => (200, json!(or_exit(task, operations::find_damage(engine)))),
+            _ => (if self.maintain(engine, task) { 200 } else { 404 }, Value::Null),
         }
     }
 
-    fn respond(&self, request: Request<Body>) -> std::io::Result<Response<String>> {
+    fn respond(&'static self, request: Request<Body>) -> std::io::Result<Response<String>> {
         let (head, body) = request.into_parts();
         let (status, value) = self.route(head.uri.path().trim_start_matches('/'), &body.into_bytes()?);
         Response::builder()
@@ -93,17 +113,18 @@ fn or_exit<T>(action: &str, result: Result<T>) -> T {
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().collect();
-    let [_, name, address, folder, ..] = &arguments[..] else {
+    let [_, name, address, folder, ..] = arguments.leak() else {
         return Err("usage: rust-engines ENGINE ADDRESS FOLDER [SETTING=VALUE…]".into());
     };
-    let host = &Host {
+    let host: &Host = Box::leak(Box::new(Host {
         name,
         folder: Path::new(folder),
+        sessions: Mutex::default(),
         engine: RwLock::default(),
         maintenance: Mutex::default(),
-    };
-    host.reopen();
-    let listener = TcpListener::bind(address)?;
+    }));
+    host.reopen(&mut Sessions::new());
+    let listener = TcpListener::bind(&*address)?;
     std::thread::scope(|scope| {
         for stream in listener.incoming().flatten() {
             scope.spawn(move || {

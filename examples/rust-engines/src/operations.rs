@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::engine::{Engine, Result, Transaction};
+use crate::engine::{Cursor, Engine, Range, Result, Transaction};
 
 /// Runs `{"steps": […], "abort": false, "pause_ms": 0}`. Returns the results of the reads, or `None` after a conflict.
 pub fn transact(engine: &dyn Engine, request: &Value) -> Result<Option<Value>> {
@@ -28,8 +28,21 @@ pub fn transact(engine: &dyn Engine, request: &Value) -> Result<Option<Value>> {
 
 /// Besides Perjury's steps, there are `["cas", key, new, old]` and `["scan", prefix]`. Writing null deletes.
 fn apply(transaction: &mut dyn Transaction, step: &Value) -> Result<Option<Value>> {
-    let key = step[1].as_str().ok_or("the key is not a string")?.as_bytes();
-    let read = || -> Result<Value> { Ok(transaction.get(key)?.map_or(Value::Null, |bytes| decode(&bytes))) };
+    if let Some([start, end, limit, descending]) = step[1].as_array().map(Vec::as_slice) {
+        let (start, end) = (bytes(start)?, bytes(end)?);
+        if step[0] == "delete_range" {
+            return transaction.delete_range(start, end).map(|()| None);
+        }
+        let range = Range {
+            start,
+            end,
+            inclusive: false,
+            descending: descending == true,
+        };
+        return scan(transaction, &range, limit).map(Some);
+    }
+    let key = bytes(&step[1])?;
+    let read = || read(transaction, key);
     let new = match step[0].as_str() {
         Some("r") => return read().map(Some),
         Some("scan") => {
@@ -37,7 +50,7 @@ fn apply(transaction: &mut dyn Transaction, step: &Value) -> Result<Option<Value
             return Ok(Some(entries.iter().map(|(_, bytes)| decode(bytes)).collect()));
         }
         Some("cas") if read()? != step[3] => return Ok(Some(json!(false))),
-        Some("w" | "cas") => step[2].clone(),
+        Some("w" | "cas" | "delete") => step[2].clone(),
         Some("append") => read()?
             .as_array()
             .into_iter()
@@ -50,8 +63,36 @@ fn apply(transaction: &mut dyn Transaction, step: &Value) -> Result<Option<Value
         }
         _ => return Err(format!("unknown step {}", step[0]).into()),
     };
-    transaction.put(key, (!new.is_null()).then_some(new.to_string().as_bytes()))?;
+    write(transaction, key, &new)?;
     Ok((step[0] == "cas").then_some(json!(true)))
+}
+
+pub fn bytes(key: &Value) -> Result<&[u8]> {
+    Ok(key.as_str().ok_or("the key is not a string")?.as_bytes())
+}
+
+pub fn read(transaction: &dyn Transaction, key: &[u8]) -> Result<Value> {
+    Ok(transaction.get(key)?.map_or(Value::Null, |bytes| decode(&bytes)))
+}
+
+pub fn write(transaction: &mut dyn Transaction, key: &[u8], value: &Value) -> Result<()> {
+    transaction.put(key, (!value.is_null()).then_some(value.to_string().as_bytes()))
+}
+
+pub fn scan(transaction: &dyn Transaction, range: &Range, limit: &Value) -> Result<Value> {
+    let mut pairs = Value::Null;
+    transaction.with_cursor(range, &mut |cursor| {
+        fetch(cursor, None, limit).map(|found| pairs = found)
+    })?;
+    Ok(pairs)
+}
+
+/// The next `[key, value]` pairs, or all of them if the limit is null.
+pub fn fetch(cursor: Cursor, mut seek: Option<&[u8]>, limit: &Value) -> Result<Value> {
+    (0..limit.as_u64().unwrap_or(u64::MAX))
+        .map_while(|_| cursor(seek.take()).transpose())
+        .map(|entry| entry.map(|(key, value)| json!([String::from_utf8_lossy(&key), decode(&value)])))
+        .collect()
 }
 
 /// A damaged value reaches the checker as a string that nobody wrote.

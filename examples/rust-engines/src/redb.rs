@@ -8,7 +8,7 @@ use redb::{
     WriteTransaction,
 };
 
-use crate::engine::{Engine, Entry, Result, Transaction, setting};
+use crate::engine::{Engine, Range, Result, Transaction, Visitor, setting};
 
 type Bytes = &'static [u8];
 const TABLE: TableDefinition<Bytes, Bytes> = TableDefinition::new("test");
@@ -53,6 +53,10 @@ impl Engine for Redb {
         }))
     }
 
+    fn takes_locks(&self) -> bool {
+        true
+    }
+
     fn maintain(&self, task: &str) -> Result<bool> {
         let mode = match task {
             "compact" => CompactionMode::Balanced,
@@ -90,10 +94,10 @@ impl Transaction for Open<'_> {
         }
     }
 
-    fn scan(&self, start: &[u8], end: &[u8]) -> Result<Vec<Entry>> {
+    fn with_cursor(&self, range: &Range, visit: Visitor) -> Result<()> {
         match &self.access {
-            Access::Read(transaction) => scan(&transaction.open_table(TABLE)?, start, end),
-            Access::Write(transaction) => scan(&transaction.open_table(TABLE)?, start, end),
+            Access::Read(transaction) => scan(&transaction.open_table(TABLE)?, range, visit),
+            Access::Write(transaction) => scan(&transaction.open_table(TABLE)?, range, visit),
         }
     }
 
@@ -121,10 +125,10 @@ fn get(table: &impl ReadableTable<Bytes, Bytes>, key: &[u8]) -> Result<Option<Ve
     Ok(table.get(key)?.map(|value| value.value().to_vec()))
 }
 
-fn scan(table: &impl ReadableTable<Bytes, Bytes>, start: &[u8], end: &[u8]) -> Result<Vec<Entry>> {
-    let entries = table.range(start..end)?.map(|entry| {
-        let (key, value) = entry?;
-        Ok((key.value().to_vec(), value.value().to_vec()))
-    });
-    entries.collect()
+fn scan(table: &impl ReadableTable<Bytes, Bytes>, range: &Range, visit: Visitor) -> Result<()> {
+    let mut entries = table.range(range.bounds())?;
+    visit(&mut |_| {
+        let entry = range.next(&mut entries).transpose()?;
+        Ok(entry.map(|(key, value)| (key.value().to_vec(), value.value().to_vec())))
+    })
 }

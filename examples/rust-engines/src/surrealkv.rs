@@ -2,10 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use surrealkv::{CompactRangeOptions, Durability, Error, LSMIterator, Options, Tree, TreeBuilder};
+use surrealkv::{
+    CompactRangeOptions, Durability, Error, LSMIterator, Options, ReadOptions, Tree, TreeBuilder,
+};
 use tokio::runtime::Runtime;
 
-use crate::engine::{Engine, Entry, Result, Transaction, setting};
+use crate::engine::{Engine, Range, Result, Transaction, Visitor, setting};
 
 struct SurrealKv {
     tree: Tree,
@@ -77,15 +79,24 @@ impl Transaction for Open<'_> {
         Ok(self.transaction.get(key)?)
     }
 
-    fn scan(&self, start: &[u8], end: &[u8]) -> Result<Vec<Entry>> {
-        let mut entries = Vec::new();
-        let mut cursor = self.transaction.range(start, end)?;
-        cursor.seek_first()?;
-        while cursor.valid() {
-            entries.push((cursor.key().user_key().to_vec(), cursor.value()?));
-            cursor.next()?;
-        }
-        Ok(entries)
+    fn with_cursor(&self, range: &Range, visit: Visitor) -> Result<()> {
+        let options = match range.inclusive {
+            true => ReadOptions::from_range(range.start..=range.end),
+            false => ReadOptions::from_range(range.start..range.end),
+        };
+        let mut cursor = self.transaction.range_with_options(&options)?;
+        let mut is_new = true;
+        visit(&mut |seek| {
+            match (seek, std::mem::take(&mut is_new)) {
+                (Some(key), _) => cursor.seek(key)?,
+                (None, true) if range.descending => cursor.seek_last()?,
+                (None, true) => cursor.seek_first()?,
+                (None, false) if range.descending => cursor.prev()?,
+                (None, false) => cursor.next()?,
+            };
+            let entry = || Ok((cursor.key().user_key().to_vec(), cursor.value()?));
+            cursor.valid().then(entry).transpose()
+        })
     }
 
     fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
@@ -94,6 +105,18 @@ impl Transaction for Open<'_> {
             None => self.transaction.delete(key)?,
         }
         Ok(())
+    }
+
+    fn delete_range(&mut self, start: &[u8], end: &[u8]) -> Result<()> {
+        Ok(self.transaction.delete_range(start, end)?)
+    }
+
+    fn savepoint(&mut self) -> Result<()> {
+        Ok(self.transaction.set_savepoint()?)
+    }
+
+    fn undo(&mut self) -> Result<()> {
+        Ok(self.transaction.rollback_to_savepoint()?)
     }
 
     fn commit(mut self: Box<Self>) -> Result<bool> {
