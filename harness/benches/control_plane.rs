@@ -179,6 +179,7 @@ impl RunStats {
 fn record(case: &Case, options: &Options) -> TestRecord {
     let started_at = Timestamp::now();
     TestRecord {
+        program: None,
         crash_states_ms: None,
         earlier_crashes: Default::default(),
         awaits_leader: false,

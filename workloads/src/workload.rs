@@ -52,6 +52,7 @@ pub fn is_write(f: &Function, argument: &Value) -> bool {
         (Function::Txn, Value::List(steps)) => steps
             .iter()
             .any(|step| matches!(step, Value::List(words) if !words.first().is_some_and(is_read))),
+        (_, Value::List(_)) if f.name() == "scan" => false,
         _ => !matches!(f.name(), "read" | "poll" | "watch"),
     }
 }
@@ -119,6 +120,9 @@ pub trait Steps {
 
     /// The call that ends all open transactions.
     fn closing_step(&self) -> Call;
+
+    /// Whether a call can go to another node than the one before it.
+    fn may_move(&self, call: &Call) -> bool;
 }
 
 /// A generator of operations, with the checkers for the resulting history. It is deterministic: the same seed and the same

@@ -81,7 +81,11 @@ fn kill_obstacle(system_file: &SystemFile, record: &TestRecord, sort: FaultSort)
             .faults
             .iter()
             .any(|own| own.name == name && (own.stopped || own.crashes)),
-        FaultSort::Kill | FaultSort::DiskFull | FaultSort::Membership | FaultSort::External(_) => true,
+        FaultSort::Kill
+        | FaultSort::DiskFull
+        | FaultSort::DiskFlippedBit
+        | FaultSort::Membership
+        | FaultSort::External(_) => true,
         _ => false,
     };
     may_end_process.then(|| "with kill_loses_writes, only a power failure, a crash state or the kill of a single node can end a process".to_owned())

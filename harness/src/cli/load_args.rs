@@ -22,7 +22,7 @@ pub struct LoadArgs {
     /// fixed keys. Default: auto for a system file with the workload `register` or `cas`, unless --keys is given.
     #[arg(long, env = "PERJURY_FRESH_KEYS", value_name = "on|off|auto", value_parser = switch)]
     fresh_keys: Option<Switch>,
-    /// Fraction of updates that are deletes. For `cas` and `watch`; at most 50%.
+    /// Fraction of updates that are deletes. For `cas`, `watch` and `txn-register`; at most 50%.
     #[arg(long, env = "PERJURY_DELETES", value_name = "SHARE", value_parser = at_most_half)]
     deletes: Option<u32>,
     /// Fraction of writing transactions to roll back. At most 50%. The system file's `txn` must use `abort`.

@@ -102,26 +102,6 @@ pub fn check(history: &History, claim: Claim, options: &Options) -> Classified {
     worse(check(&accesses), || accesses.presence().as_ref().map(check))
 }
 
-/// Checks a history from elsewhere, which says neither whether its scans are atomic nor whether they follow our conventions.
-pub(crate) fn check_undeclared(
-    history: &History,
-    level: Option<IsolationLevel>,
-    options: &Options,
-) -> Classified {
-    let found = check(history, claim_of(history, level, Claim::PerKey), options);
-    let ask = |why: String| undecided(history, SCAN, why);
-    match found.verdict {
-        Verdict::Invalid if found.property == SCAN && found.kind() != Some(AnomalyKind::Duplicate) => {
-            ask(format!("{} If the results should be sorted by bytes or numbers, and exclude the end, pass --model scan", found.sentence))
-        }
-        Verdict::Valid if claim_of(history, level, Claim::PerKey) == Claim::PerKey => match check(history, Claim::Atomic, options) {
-            atomic if atomic.verdict == Verdict::Valid => atomic,
-            _ => ask("each key is linearizable, but the ranges were not shown to be atomic; pass --model atomic-scan if they should be, or else --model scan".to_owned()),
-        },
-        _ => found,
-    }
-}
-
 /// `otherwise` applies to a history without transactions, unless a level was asked for.
 pub(crate) fn claim_of(history: &History, level: Option<IsolationLevel>, otherwise: Claim) -> Claim {
     let has_transactions = history.operations.iter().any(|one| one.f == Function::Txn);
@@ -171,7 +151,14 @@ impl Checker<'_> {
 
     fn check_level(&self, level: IsolationLevel, only_absences: bool) -> Classified {
         let expanded = Expanded::transactions(self.history, self.accesses, level, only_absences);
-        let found = TransactionModel::RwRegister.classify(&expanded.history, level, &self.options.budget);
+        let mut found = TransactionModel::RwRegister.classify(&expanded.history, level, &self.options.budget);
+        // Another level would need another expansion.
+        if let Some(end) = [" Strongest level", " What still holds"]
+            .iter()
+            .find_map(|start| found.sentence.find(start))
+        {
+            found.sentence.truncate(end);
+        }
         expanded.restore(found, self.history, self.accesses)
     }
 }

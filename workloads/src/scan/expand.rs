@@ -215,6 +215,14 @@ impl<'a> Steps<'a> {
                 .entry(key)
                 .or_insert(if is_absent { Known::Absent } else { Known::Present })
             {
+                // In a snapshot, the row was there for the delete too.
+                known @ Known::MaybeDeleted
+                    if !is_absent && self.has_stable_rows && self.forbids_phantoms =>
+                {
+                    *known = Known::Written;
+                    self.all.push(step("w", key, &Value::Nil));
+                    true
+                }
                 Known::MaybeDeleted => !is_absent,
                 Known::Written | Known::Present => true,
                 Known::Absent => !is_gap || self.forbids_phantoms,

@@ -10,6 +10,7 @@ mod check;
 mod expand;
 #[cfg(test)]
 mod tests;
+mod undeclared;
 
 use std::collections::BTreeSet;
 
@@ -22,10 +23,11 @@ use rand_chacha::ChaCha8Rng;
 use serde::Deserialize;
 
 use crate::common::{self, FINAL_KEYS, ValueGenerator};
-use crate::transactions::{step, transaction_call};
+use crate::transactions::{keeps_every_write, step, transaction_call};
 use crate::{Call, Gap, GapKind, MinimumCoverage, Options, Updates, Workload};
+pub(crate) use check::claim_of;
 pub use check::{Claim, check, has_ranges};
-pub(crate) use check::{check_undeclared, claim_of};
+pub(crate) use undeclared::check_undeclared;
 
 /// The name of the operation, of the step and of the workload.
 pub const SCAN: &str = "scan";
@@ -179,10 +181,12 @@ impl ScanWorkload {
     }
 
     /// A delete follows a read of its keys, which shows whether it had anything to delete.
-    fn transaction(&mut self, number: usize, rng: &mut ChaCha8Rng) -> Call {
+    fn transaction(&mut self, number: usize, level: IsolationLevel, rng: &mut ChaCha8Rng) -> Call {
         let group = &Group::new(number);
-        let may_reuse = matches!(self.claim, Claim::Isolation(level) if may_reuse_deleted_keys(level));
-        let writes_once = !may_reuse && number.is_multiple_of(2);
+        let may_reuse = may_reuse_deleted_keys(level);
+        // The levels between these are decided only for unique values.
+        let checks_deletes = keeps_every_write(level) || !expand::implies(level, "monotonic-atomic-view");
+        let writes_once = checks_deletes && !may_reuse && number.is_multiple_of(2);
         let has = |step| self.steps.contains(&step) && (may_reuse || writes_once);
         let mut steps = Vec::from_iter(
             rng.random_bool(0.7)
@@ -220,8 +224,8 @@ impl Workload for ScanWorkload {
     fn next(&mut self, _client: usize, rng: &mut ChaCha8Rng) -> Call {
         self.calls += 1;
         let number = self.first_group() + rng.random_range(0..self.groups);
-        if self.has_transactions() {
-            return self.transaction(number, rng);
+        if let Claim::Isolation(level) = self.claim {
+            return self.transaction(number, level, rng);
         }
         let group = Group::new(number);
         let key = group.key(rng.random_range(0..KEYS_PER_GROUP));

@@ -294,7 +294,9 @@ fn each_level_forbids_its_own_anomalies() {
         [["r", 1, 1], ["delete", 1]],
         [["r", 1, 1], ["w", 1, 2]]
     ]);
+    let undeleted = json!([[["w", 1, 1]], [["delete", 1], ["scan", [0, 9], [[1, 1]]]]]);
     for (history, forbidden, allowed) in [
+        (&undeleted, "snapshot-isolation", "read-committed"),
         (&phantom, "serializable", "repeatable-read"),
         (&phantom, "strict-serializable", "snapshot-isolation"),
         (&half_a_batch, "read-atomic", "read-committed"),
@@ -321,6 +323,8 @@ fn a_result_has_to_fit_its_range() {
         (json!("z"), json!(["b", "a"]), Invalid, Unknown),
         (json!("b"), json!(["a", "b"]), Invalid, Unknown),
         (json!(["a", "z", 1]), json!(["a", "b"]), Invalid, Unknown),
+        (json!("z"), json!(null), Invalid, Unknown),
+        (json!([null, null]), json!(["x", "y"]), Invalid, Unknown),
         (json!(["z", "a"]), json!([]), Unknown, Unknown),
     ] {
         let history = history_of(&json!([

@@ -7,7 +7,7 @@ use perjury_checker::budget::Budget;
 use perjury_checker::history::access::{by_key, is_ok};
 use perjury_checker::transactions::IsolationLevel;
 use perjury_checker::words::capitalize;
-use perjury_checker::{Finding, History, Operation, Verdict, Witness};
+use perjury_checker::{Finding, History, Operation, Value, Verdict, Witness};
 
 use super::config::CommitRule;
 use super::model::Table;
@@ -118,7 +118,14 @@ impl Failure<'_> {
         let last = &self.operations[self.operations.len().saturating_sub(MAX_WITNESS_OPERATIONS)..];
         Witness {
             key: last[0].key.clone(),
-            operations: last.iter().copied().cloned().collect(),
+            // The script has their arguments.
+            operations: last
+                .iter()
+                .map(|&one| Operation {
+                    argument: Value::Nil,
+                    ..one.clone()
+                })
+                .collect(),
             culprit: last.last().map(|one| one.id),
             ..Witness::from_story(lines.chain([self.sentence()]).collect())
         }

@@ -206,6 +206,10 @@ impl Steps for TableWorkload {
             .unwrap_or_else(|| self.begin_program(rng))
     }
 
+    fn may_move(&self, call: &Call) -> bool {
+        call.f.name() == Action::Create.name()
+    }
+
     fn closing_step(&self) -> Call {
         Self::ping(&self.newest_key())
     }
@@ -243,6 +247,10 @@ impl Workload for TableWorkload {
             return;
         };
         self.count_outcome(&step, operation);
+        // A table that cannot be read may be lost. It stays until the final reads.
+        if step.f == Action::Select && !is_ok(operation) {
+            self.chores.retain(|call| call.key != *key);
+        }
         match (step.f, self.tables.iter().position(|(name, _)| name == key)) {
             (Action::Create, _) => {
                 self.created += 1;

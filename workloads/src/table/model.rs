@@ -221,7 +221,8 @@ impl Table {
                     .chain(step.cursor.map(cursor_name)),
             );
             // A blocked statement may still run on its connection after the rollback, and then commits by itself.
-            let may_commit = step.txn.is_none() || operation.completion.error.as_deref() != Some(CRASHED);
+            let may_commit =
+                step.txn.is_none() || self.is_sql() && operation.completion.error.as_deref() != Some(CRASHED);
             if step.f == Action::Commit {
                 self.pending = self
                     .transaction(step)
@@ -251,8 +252,9 @@ impl Table {
             }
             Action::Commit => {
                 let (name, transaction) = (txn_name(step.txn?), self.transactions.remove(&step.txn?)?);
-                let conflict = transaction.conflict(&name, self.rule, &self.committed, &self.commits);
-                self.commit(name, transaction.reads, transaction.writes);
+                let conflict =
+                    transaction.conflict(&name, self.rule, self.is_sql(), &self.committed, &self.commits);
+                self.commit(Some(name), transaction.reads, transaction.writes);
                 return conflict;
             }
             Action::Savepoint => {
@@ -348,10 +350,10 @@ impl Table {
 
     /// A statement outside a transaction may run at a weaker level, so its reads do not count.
     fn commit_statement(&mut self, changes: Changes) {
-        self.commit("a single write".to_owned(), Vec::new(), changes);
+        self.commit(None, Vec::new(), changes);
     }
 
-    fn commit(&mut self, name: String, reads: Vec<Read>, writes: Changes) {
+    fn commit(&mut self, name: Option<String>, reads: Vec<Read>, writes: Changes) {
         let after = Arc::new(with_changes(&self.committed, &writes));
         let before = std::mem::replace(&mut self.committed, after);
         self.commits.push(Commit {

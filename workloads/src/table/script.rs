@@ -29,12 +29,17 @@ fn call(step: &Step) -> String {
         ..step.clone()
     }
     .on_keys(TABLE);
+    // Only a variant can have chosen the inclusive end.
+    if step.variant == 0 {
+        request["last"].take();
+    }
     let f = request["f"].take();
     let f = f.as_str().unwrap_or_default();
     let fields = [
         "key",
         "start",
         "end",
+        "last",
         "descending",
         "seek",
         "limit",

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use perjury_checker::anomaly::{AnomalyKind, Classified};
-use perjury_checker::{Completion, History, Moment, Operation, Outcome, Verdict};
+use perjury_checker::{Completion, History, HistoryBuilder, Moment, Operation, Outcome, Value, Verdict};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
@@ -224,6 +224,7 @@ fn correct_engines_pass() {
     for (kind, level) in [
         (Kind::FirstWriterWins, "snapshot-isolation"),
         (Kind::Validating, "serializable"),
+        (Kind::Validating, "snapshot-isolation"),
         (Kind::NoConflicts, "read-committed"),
     ] {
         let (found, _) = run(kind, level, Vec::new(), size(8_000, 500_000));
@@ -271,5 +272,92 @@ fn an_indeterminate_write_is_still_atomic() {
             .0
             .verdict,
         Verdict::Invalid
+    );
+}
+
+/// The verdict on steps that all succeed, apart from the one with a `variant`. Each read finds the given rows.
+fn verdict_of(is_sql: bool, steps: &Json, rows: &Json) -> Verdict {
+    let create = json!({"f": "create", "text": is_sql.then_some("CREATE"), "snapshot": "begin"});
+    let mut history = HistoryBuilder::default();
+    for (process, step) in (0..).zip([&create].into_iter().chain(steps.as_array().unwrap())) {
+        let step = Step {
+            keep: vec!["txn1".to_owned(), "txn2".to_owned()],
+            ..serde_json::from_value(step.clone()).unwrap()
+        };
+        let (call, outcome) = (
+            step.to_call("t"),
+            if step.variant == 0 {
+                Outcome::Ok
+            } else {
+                Outcome::Info
+            },
+        );
+        history
+            .invoke(process, 0, call.f.name(), "t", call.value)
+            .unwrap();
+        history
+            .complete(
+                process,
+                0,
+                outcome,
+                serde_json::from_value::<Value>(rows.clone()).unwrap(),
+            )
+            .unwrap();
+    }
+    check::check(&history.finish(), CommitRule::NoCycle, &Default::default()).verdict
+}
+
+#[test]
+fn single_statements_may_run_at_a_weaker_level() {
+    let [begin, select, commit] = ["begin", "select", "commit"].map(|f| json!({"f": f, "txn": 1}));
+    let (single, own) = (
+        json!({"f": "insert", "rows": [[1, 0, 1], [2, 0, 1]]}),
+        json!({"f": "insert", "txn": 1, "rows": [[2, 0, 2]]}),
+    );
+    for (deleted, verdict) in [(2, Verdict::Valid), (1, Verdict::Invalid)] {
+        let steps = json!([begin, select, single, {"f": "remove", "key": deleted}, own, commit]);
+        assert_eq!(verdict_of(true, &steps, &json!([])), verdict);
+    }
+}
+
+#[test]
+fn only_a_blocked_statement_can_outlive_its_transaction() {
+    let steps = json!([{"f": "begin", "txn": 1}, {"f": "insert", "txn": 1, "rows": [[1, 0, 1]], "variant": 1}, {"f": "select"}]);
+    assert_eq!(
+        [true, false].map(|is_sql| verdict_of(is_sql, &steps, &json!([[1, 0, 1]]))),
+        [Verdict::Valid, Verdict::Invalid]
+    );
+}
+
+#[test]
+fn an_unreadable_table_gets_a_final_read() {
+    let mut workload = TableWorkload::new(
+        Config::default(),
+        vec![Step::new(Action::Create)],
+        &Options::default(),
+    );
+    for _ in 0..100 {
+        let (call, mut history) = (
+            workload.next_step(&mut ChaCha8Rng::seed_from_u64(1)),
+            HistoryBuilder::default(),
+        );
+        let is_lost = &*call.key == "t1" && call.f.name() != "create";
+        history
+            .invoke(0, 0, call.f.name(), &call.key, call.value)
+            .unwrap();
+        history
+            .complete(
+                0,
+                0,
+                if is_lost { Outcome::Fail } else { Outcome::Ok },
+                Value::Nil,
+            )
+            .unwrap();
+        workload.on_completed(&history.finish().operations[0]);
+    }
+    let keys = Vec::from_iter(workload.final_calls().into_iter().map(|call| call.key));
+    assert!(
+        keys.contains(&"t1".into()) && !keys.contains(&"t2".into()),
+        "{keys:?}"
     );
 }

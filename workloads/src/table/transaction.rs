@@ -35,6 +35,10 @@ impl Read {
         )
     }
 
+    fn is_changed_by(&self, changes: &Changes) -> bool {
+        self.differs(&self.version.rows, &with_changes(&self.version.rows, changes))
+    }
+
     fn returned(&self, changes: &Changes) -> bool {
         let rows = select(&with_changes(&self.version.rows, &self.writes), &self.step);
         self.step.f == Action::Select && rows.iter().any(|row| changes.get(&row[0]) == Some(&Some(*row)))
@@ -43,8 +47,8 @@ impl Read {
 
 #[derive(Clone, Debug)]
 pub(super) struct Commit {
-    /// Its name in the script.
-    pub name: String,
+    /// Its name in the script; `None` for a write outside a transaction.
+    pub name: Option<String>,
     pub before: Arc<Rows>,
     pub reads: Vec<Read>,
     pub writes: Changes,
@@ -78,63 +82,72 @@ impl Transaction {
         &self,
         name: &str,
         rule: CommitRule,
+        is_sql: bool,
         committed: &Rows,
         commits: &[Commit],
     ) -> Option<Violation> {
         let mut writes = self.writes.clone();
         writes.retain(|key, row| row.as_ref() != committed.get(key));
-        let snapshot = self.snapshot.as_ref()?;
         let first = self
             .reads
             .first()
-            .map_or(snapshot.number, |read| read.version.number);
-        (first..).zip(&commits[first..]).find_map(|(number, commit)| {
-            let other = &commit.name;
-            let mut shared = writes.keys().filter(|key| {
-                commit
-                    .writes
-                    .get(key)
-                    .is_some_and(|row| row.as_ref() != commit.before.get(key))
-            });
-            let lost = |key| {
-                Violation::new(
-                    AnomalyKind::LostUpdate,
-                    format!("{name} and {other} concurrently changed the row {key}, and both committed"),
-                )
-            };
-            match rule {
-                CommitRule::Any => None,
-                CommitRule::FirstWriterWins => shared
-                    .find(|key| snapshot.rows.get(key) != committed.get(key))
-                    .map(lost),
-                CommitRule::NoCycle if !self.has_missed(number, commit, committed) => None,
-                CommitRule::NoCycle => shared.next().map(lost).or_else(|| {
-                    let is_changed = |read: &Read| {
-                        read.differs(&read.version.rows, &with_changes(&read.version.rows, &writes))
-                    };
-                    if commit.reads.iter().any(is_changed) {
-                        Some(Violation::new(
+            .map(|read| &read.version)
+            .or(self.snapshot.as_ref())
+            .filter(|_| rule != CommitRule::Any)?;
+        (first.number..)
+            .zip(&commits[first.number..])
+            .find_map(|(number, commit)| {
+                let (other, has_missed) = (
+                    commit.name.as_deref().unwrap_or("a single write"),
+                    self.has_missed(number, commit, committed),
+                );
+                // A row that was inserted and deleted meanwhile conflicts with nothing.
+                let shared = writes.keys().find(|key| {
+                    first.rows.get(key) != committed.get(key)
+                        && commit
+                            .writes
+                            .get(key)
+                            .is_some_and(|row| row.as_ref() != commit.before.get(key))
+                });
+                // Blind writes are serializable, and many key-value stores let them overlap.
+                if let Some(key) =
+                    shared.filter(|_| has_missed || is_sql && rule == CommitRule::FirstWriterWins)
+                {
+                    return Some(Violation::new(
+                        AnomalyKind::LostUpdate,
+                        format!("{name} and {other} concurrently changed the row {key}, and both committed"),
+                    ));
+                }
+                // A single write may run at a weaker level, which hides the dependencies through its rows from the system.
+                let since = commit
+                    .reads
+                    .iter()
+                    .map(|read| read.version.number)
+                    .fold(first.number, usize::min);
+                let mut hidden = commits[since..]
+                    .iter()
+                    .filter(|one| is_sql && one.name.is_none())
+                    .flat_map(|one| one.writes.keys());
+                if rule != CommitRule::NoCycle || !has_missed {
+                    None
+                } else if self.reads.iter().any(|read| read.returned(&commit.writes)) {
+                    Some(Violation::new(
+                        AnomalyKind::GSingle,
+                        format!("{name} saw the table both before and after {other}, and committed"),
+                    ))
+                } else {
+                    let is_skew = commit.reads.iter().any(|read| read.is_changed_by(&writes))
+                        && !hidden.any(|key| writes.contains_key(key) || commit.writes.contains_key(key));
+                    is_skew.then(|| {
+                        Violation::new(
                             AnomalyKind::G2,
                             format!(
                                 "{name} and {other} each changed what the other read, and both committed"
                             ),
-                        ))
-                    } else {
-                        self.reads
-                            .iter()
-                            .any(|read| read.returned(&commit.writes))
-                            .then(|| {
-                                Violation::new(
-                                    AnomalyKind::GSingle,
-                                    format!(
-                                        "{name} saw the table both before and after {other}, and committed"
-                                    ),
-                                )
-                            })
-                    }
-                }),
-            }
-        })
+                        )
+                    })
+                }
+            })
     }
 
     /// Whether it has to precede a commit: that changed the result of one of its reads, and no later one changed it back.
@@ -143,7 +156,7 @@ impl Transaction {
         self.reads.iter().any(|read| {
             let seen = &read.version.rows;
             read.version.number <= number
-                && read.differs(&commit.before, &after)
+                && read.is_changed_by(&commit.writes)
                 && read.differs(seen, &after)
                 && read.differs(seen, committed)
         })

@@ -592,7 +592,12 @@ fn interpret_stream(rules: &Rules<'_>, f: &str, messages: Vec<Reply>) -> Decisio
         let decision = rules.interpret(&Exchange::Answered(message));
         match decision.outcome {
             // A message of a scan may be one pair.
-            Outcome::Ok(pair) if f == SCAN && pair[0].is_string() && normalize(pair[1].clone()).is_i64() => {
+            Outcome::Ok(pair)
+                if f == SCAN
+                    && pair[0].is_string()
+                    && !normalize(pair[0].clone()).is_i64()
+                    && normalize(pair[1].clone()).is_i64() =>
+            {
                 results.push(pair)
             }
             Outcome::Ok(Json::Array(more)) => results.extend(more),

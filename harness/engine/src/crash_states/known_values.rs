@@ -7,6 +7,7 @@ use perjury_checker::history::access::{elements_of, is_ok};
 use perjury_checker::{Function, History, Operation, Outcome, Value};
 use perjury_disk::instants::{KnownValue, Pattern};
 use perjury_results::TestRecord;
+use perjury_workloads::scan::SCAN;
 
 /// A shorter key occurs too often by chance.
 const MIN_KEY_BYTES: usize = 4;
@@ -175,7 +176,24 @@ fn reads(operation: &Operation) -> impl Iterator<Item = (&str, &Value)> {
         .key
         .as_deref()
         .zip(operation.completion.observed.as_ref());
-    reads.map(|(_, key, value)| (key, value)).chain(observed)
+    let result = &operation.completion.value;
+    let scans = elements_of(result)
+        .iter()
+        .filter_map(|step| match elements_of(step) {
+            [Value::Text(f), _, entries] if &**f == SCAN => Some(entries),
+            _ => None,
+        });
+    let entries = scans
+        .chain((operation.f.name() == SCAN).then_some(result))
+        .flat_map(elements_of);
+    let entries = entries.filter_map(|entry| match elements_of(entry) {
+        [Value::Text(key), value] => Some((&**key, value)),
+        _ => None,
+    });
+    reads
+        .map(|(_, key, value)| (key, value))
+        .chain(observed)
+        .chain(entries)
 }
 
 #[cfg(test)]

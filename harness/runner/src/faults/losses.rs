@@ -2,7 +2,8 @@
 
 use perjury_checker::history::access::is_ok;
 use perjury_checker::{Event, EventKind, History};
-use perjury_workloads::prefix::{CLUSTER_POWER_FAILURE, POWER_FAILURE};
+use perjury_workloads::prefix::{CLUSTER_POWER_FAILURE, POWER_FAILURE, power_failures};
+use perjury_workloads::{Gap, GapKind};
 
 use super::{FaultContext, FaultSchedule, cuts_power};
 use crate::checkpoint::begins_fault;
@@ -42,6 +43,18 @@ impl FaultSchedule {
     /// Whether a fault may lose the latest writes, if it hits all nodes of a system with prefix durability.
     pub(super) fn loses_writes(&self, fault: &ResolvedFault) -> bool {
         cuts_power(fault) || self.losses.includes_kills && matches!(fault, ResolvedFault::Kill { .. })
+    }
+
+    /// The gap if `max_loss` protected no write in any crash.
+    pub(crate) fn unchecked_bound(&self, history: &History) -> Option<Gap> {
+        let (max_ms, last) = self.losses.max_ms.zip(power_failures(history).last())?;
+        let message = format!(
+            "max_loss was not checked, because the system never served for that long before a crash; use --interval {}s",
+            2 * max_ms.div_ceil(1_000) + 2
+        );
+        last.version
+            .is_none()
+            .then(|| Gap::new(GapKind::TooFewOperations, message))
     }
 
     pub(crate) fn permit_loss(&self, out: &mut FaultContext<'_>) {

@@ -110,6 +110,7 @@ impl Runner {
             .finish(self.faults.records(), &asked, &minimum, self.options.nodes);
         coverage.add_gaps(self.gaps.clone());
         coverage.add_gaps(self.workload.coverage_gap(self.recorder.history()));
+        coverage.add_gaps(self.faults.unchecked_bound(self.recorder.history()));
         let upgrades = self.faults.missing_upgrades();
         if upgrades > 0 && !self.stopping {
             let message = format!(

@@ -64,13 +64,13 @@ impl Runner {
         self.clients.busy() == 0
     }
 
-    /// The steps on one key stay at the node that has their transactions.
+    /// Steps stay at the node that has their transactions.
     fn send_step(&mut self, call: Call, out: &mut Vec<Action>) {
         let last = self.recorder.history().operations.last();
         let mut node = last
             .and_then(|last| last.node.as_ref()?.parse().ok())
             .unwrap_or(Node(1));
-        if self.keeps_failing() || last.is_some_and(|last| last.key.as_ref() != Some(&call.key)) {
+        if self.keeps_failing() || self.workload.steps().is_some_and(|steps| steps.may_move(&call)) {
             node = Node(node.0 % self.options.nodes + 1);
         }
         self.clients.idle.retain(|client| *client != 0);

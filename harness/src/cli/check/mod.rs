@@ -307,10 +307,8 @@ impl<'a> CheckSettings<'a> {
 
     fn check_file(&self, reading: Reading, notes: Notes) -> Result<FileResult, CheckError> {
         let Some(header) = self.header(&notes) else {
-            return Ok(FileResult {
-                notes,
-                ..self.check_reading(reading)?
-            });
+            let checked = doubt_unused_fields(self.check_reading(reading)?, &notes);
+            return Ok(FileResult { notes, ..checked });
         };
         let began = Instant::now();
         let checked = perjury_engine::check_by_header(header, &reading.history, &self.build_options());
@@ -616,6 +614,21 @@ fn parse_value(text: &str) -> Result<Value, CommandError> {
             "--initial {text}: invalid JSON: {error}"
         ))),
         Err(_) => Ok(Value::from(text)),
+    }
+}
+
+/// A field that was not used may be a scan's limit or direction.
+fn doubt_unused_fields(checked: FileResult, notes: &Notes) -> FileResult {
+    let is_accused =
+        checked.read_as.model == Some(WorkloadModel::Scan.name()) && !checked.anomalies.is_empty();
+    match notes.unused_fields.join(", ") {
+        fields if is_accused && !fields.is_empty() => undecided(
+            checked.reading,
+            &format!(
+                "the history is invalid unless an unused field ({fields}) limits its scans; pass --model scan if none does, or else record [start, end, limit, descending] as the value"
+            ),
+        ),
+        _ => checked,
     }
 }
 

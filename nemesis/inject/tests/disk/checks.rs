@@ -7,6 +7,7 @@ use std::sync::Mutex;
 
 use libtest_mimic::{Completion, Failed, Trial};
 use perjury_inject::host::allowed;
+use perjury_inject::host::failpoints::Instrumentation;
 use perjury_inject::host::supervisor::Tail;
 
 use crate::generator::generate;
@@ -33,6 +34,12 @@ pub fn trials() -> Vec<Trial> {
             7,
         )
         .with_ignored_flag(true),
+        seeded(
+            "unsynced_data_outlives_its_process",
+            || Ok(()),
+            outlives_process,
+            24,
+        ),
         trial("each_kind_of_crash_loses_data", || Ok(()), each_kind_loses_data),
     ]
 }
@@ -107,6 +114,38 @@ fn keeps_guarantees(seed: u64, operations: &[Operation]) -> Result<String, Strin
         .possible_commits(&image)
         .map(|_| "within the guarantees".to_owned())
         .map_err(|error| format!("{tail:?}: {error}"))
+}
+
+/// Two kills before the last fsync change nothing in what a power failure leaves.
+fn outlives_process(_: u64, operations: &[Operation]) -> Result<String, String> {
+    let is_plain = |one: &&Operation| {
+        matches!(
+            one,
+            Operation::Write(_, _, Via::Pwrite | Via::Append | Via::Dsync, _)
+                | Operation::Truncate(..)
+                | Operation::Fsync(_)
+        )
+    };
+    let (writes, last) = (
+        Vec::from_iter(operations.iter().filter(is_plain).cloned()),
+        [Operation::Fsync(2)],
+    );
+    let (_, expected) = node::run(&[&writes[..], &last].concat(), false, Some(Tail::Lost))?;
+    let parent = tempfile::tempdir().unwrap();
+    let (root, options) = (
+        operations::prepare(parent.path()),
+        Instrumentation {
+            page_cache: true,
+            ..Instrumentation::default()
+        },
+    );
+    for (operations, crash) in [(&writes[..], None), (&[], None), (&last, Some(Tail::Lost))] {
+        node::run_in(&root, operations, &options, crash)?;
+    }
+    match tree::read(&root).unwrap() {
+        image if image == expected => Ok("as without the kills".to_owned()),
+        image => Err(format!("after kills:{image}\n  without:{expected}")),
+    }
 }
 
 fn is_real(seed: u64, operations: &[Operation]) -> Result<String, String> {

@@ -177,7 +177,9 @@ fn check_operation(
             ));
         }
     }
-    let kind = operations::find(&request.text.key).map(|row| row.kind);
+    let kind = system_file
+        .built_in_operation(&request.text.key)
+        .map(|row| row.kind);
     let returns_data = matches!(kind, Some(Read | Watch | Txn));
     if let Some(result) = &request.meaning {
         let is_bytes = |path: &&Vec<&str>| field_at(&response, path) == Ok(Some(Kind::Bytes));
@@ -219,7 +221,9 @@ fn check_rejections(
     method: &MethodDescriptor,
 ) -> Result<(), String> {
     let response = method.output();
-    let is_read = operations::find(&request.text.key).is_some_and(|row| row.kind.reads());
+    let is_read = system_file
+        .built_in_operation(&request.text.key)
+        .is_some_and(|row| row.kind.reads());
     let (ok, result) = (system_file.clients.ok.as_ref(), request.meaning.as_ref());
     let mut fields = Vec::from_iter(response.fields().map(|field| (None, field)));
     for outer in response.fields().filter(|outer| !outer.is_list()) {

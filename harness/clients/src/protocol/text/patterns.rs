@@ -72,7 +72,10 @@ fn check_operation(request: &RequestTemplate) -> Option<&'static str> {
             "has a `response` that would also match an error\nhint: values are integers, so capture them with (\\d+)",
         );
     }
-    match operations::find(&request.text.key)?.kind {
+    match operations::find(&request.text.key)
+        .filter(|row| !perjury_workloads::DECLARED.contains(&row.key))?
+        .kind
+    {
         _ if request.meaning.is_some() => None,
         Kind::Read | Kind::Watch | Kind::Txn => Some(
             "needs `result`, or an unnamed group in `response` that captures the value\nhint: for example, 'VALUE (\\d+)|NOT_FOUND'",

@@ -377,7 +377,17 @@ impl Choices {
             Schedule::Requests if rng.random_bool(0.2) => 2 * RUN_SECONDS,
             _ => RUN_SECONDS.max(4 * failover_s),
         };
-        test.time_limit = Some(self.base.time_limit.unwrap_or(Duration::from_secs(seconds)));
+        // Only a write that is older than `max_loss` has to survive.
+        let quiet = self.system_file.losses.max.filter(|_| {
+            matches!(
+                schedule,
+                Schedule::Plain | Schedule::Restarts | Schedule::PowerFailures
+            )
+        });
+        let quiet = quiet.map(|max| 2 * max + Duration::from_secs(2));
+        test.interval = test.interval.max(quiet);
+        let length = Duration::from_secs(seconds).max(5 * quiet.unwrap_or_default());
+        test.time_limit = Some(self.base.time_limit.unwrap_or(length));
         // A fault at a failpoint waits for the previous restart, which a high rate slows down.
         let rates = if faults.iter().any(has_failpoint) { 2 } else { 4 };
         test.rate = [50.0, 100.0, 200.0, 400.0][rng.random_range(0..rates)];
