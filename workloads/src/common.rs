@@ -6,6 +6,7 @@ use perjury_checker::anomaly::Classified;
 use perjury_checker::linearizability::{Online, Watch};
 use perjury_checker::models::Cell;
 use perjury_checker::quorum::Promise;
+use perjury_checker::transactions::{Isolation, IsolationLevel, Level, Order};
 use perjury_checker::{Function, History, Key, Value, Verdict, replicated};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -118,4 +119,26 @@ pub(crate) fn fixed_keys(count: usize) -> Vec<Key> {
     (0..count.max(1))
         .map(|index| format!("k{index}").into())
         .collect()
+}
+
+/// Whether a level is strong enough that a committed write cannot vanish as a lost update.
+pub fn keeps_every_write(level: IsolationLevel) -> bool {
+    let order = Order::Free;
+    [Isolation::SnapshotIsolation, Isolation::RepeatableRead]
+        .into_iter()
+        .any(|isolation| level.implies(Level { isolation, order }.into()))
+}
+
+/// A transaction of these steps.
+pub(crate) fn transaction_call(steps: Vec<Value>) -> Call {
+    Call {
+        f: Function::Txn,
+        key: Key::from(""),
+        value: steps.into(),
+    }
+}
+
+/// `["r", key, null]`
+pub(crate) fn step(f: &str, key: &Key, value: Value) -> Value {
+    Value::from(vec![f.into(), Value::Text(key.clone()), value])
 }

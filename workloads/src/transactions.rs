@@ -13,12 +13,14 @@ use std::time::Duration;
 
 use perjury_checker::anomaly::Classified;
 use perjury_checker::linearizability::Watch;
-use perjury_checker::transactions::{Isolation, IsolationLevel, Level, Online, Order, TransactionModel};
+use perjury_checker::transactions::{IsolationLevel, Online, Order, TransactionModel};
 use perjury_checker::{Function, History, Key, Operation, Outcome, Value, replicated};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+pub use crate::common::keeps_every_write;
 use crate::common::{self, ValueGenerator, chance_percent};
+pub(crate) use crate::common::{step, transaction_call};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::workload::{Call, MinimumCoverage, Workload};
@@ -86,28 +88,6 @@ impl TransactionsWorkload {
             ..TransactionsWorkload::append(options)
         }
     }
-}
-
-/// Whether a level is strong enough that a committed write cannot vanish as a lost update.
-pub fn keeps_every_write(level: IsolationLevel) -> bool {
-    let order = Order::Free;
-    [Isolation::SnapshotIsolation, Isolation::RepeatableRead]
-        .into_iter()
-        .any(|isolation| level.implies(Level { isolation, order }.into()))
-}
-
-/// A transaction of these steps.
-pub(crate) fn transaction_call(steps: Vec<Value>) -> Call {
-    Call {
-        f: Function::Txn,
-        key: Key::from(""),
-        value: steps.into(),
-    }
-}
-
-/// `["r", key, null]`
-pub(crate) fn step(f: &str, key: &Key, value: Value) -> Value {
-    Value::from(vec![f.into(), Value::Text(key.clone()), value])
 }
 
 /// The keys and values of a transaction's steps of one kind.

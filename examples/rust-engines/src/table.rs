@@ -59,7 +59,9 @@ pub fn run(host: &'static Host, step: Value) -> Result<Option<Value>> {
             },
         );
     }
-    Ok(sessions.get(name).and_then(|session| {
+    // Its thread ends with a commit, also one that fails.
+    let ended = (step["f"] == "commit").then(|| sessions.remove(name)).flatten();
+    Ok(ended.as_ref().or(sessions.get(name)).and_then(|session| {
         session.steps.send(step).ok()?;
         // A panic in a commit is not a definite failure.
         or_exit("table", session.results.recv().map_err(Into::into))

@@ -69,11 +69,16 @@ fn crash_states(sandbox: &Sandbox) -> Result<(), Failed> {
 
 fn transactions(sandbox: &Sandbox) -> Result<(), Failed> {
     prepare(sandbox)?;
-    let workloads = ["txn-scan", "txn-register --deletes 30%"]
-        .map(|name| format!("-t 3s --rate 60 --concurrency 3 -w {name}"));
+    let workloads = [
+        "txn-scan",
+        "txn-register --deletes 30% -n reindex --interval 200ms",
+    ]
+    .map(|name| format!("-t 3s --rate 60 --concurrency 3 -w {name}"));
     workloads
         .iter()
         .try_for_each(|options| test(sandbox, options, 0, &[]))?;
+    // Deletes before maintenance are not for transactions.
+    assert!(!fs::read_to_string(sandbox.path("copy.jsonl"))?.contains(r#""f":"delete""#));
     sandbox.edit(
         "host.py",
         r"DELETE FROM t WHERE \{",

@@ -41,7 +41,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 23] = [
     ),
     (
         "harness/search",
-        "checker clients engine external nemesis results runner system-file verdict",
+        "checker clients engine external nemesis results runner system-file verdict workloads",
     ),
     ("systems", ""),
     ("systems/generals", "nemesis systems"),

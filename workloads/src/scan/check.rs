@@ -137,12 +137,11 @@ impl Checker<'_> {
             }),
             Claim::Isolation(level) => {
                 let found = self.check_level(level, false);
-                let is_write_skew = |one: &Classified| one.kind() == Some(AnomalyKind::G2Item);
-                match (is_write_skew(&found) && forbids_phantoms(level))
-                    .then(|| self.check_level(level, true))
-                    .filter(is_write_skew)
-                {
-                    Some(phantom) => as_phantom(phantom, &found, level),
+                let phantom = write_skew(&found)
+                    .filter(|_| forbids_phantoms(level))
+                    .and_then(|_| write_skew(&self.check_level(level, true)).cloned());
+                match phantom {
+                    Some(phantom) => with_phantom(found, phantom, level),
                     None => found,
                 }
             }
@@ -163,22 +162,31 @@ impl Checker<'_> {
     }
 }
 
-/// Names a write skew that rests only on keys that scans did not find.
-fn as_phantom(mut phantom: Classified, all: &Classified, level: IsolationLevel) -> Classified {
-    phantom.sentence =
-        format!("Not {level}: a phantom (G2). Each transaction's scan missed a key that the next one wrote.");
-    phantom.witnesses.truncate(1);
-    for title in phantom
-        .witnesses
-        .iter_mut()
-        .filter_map(|witness| witness.story.first_mut())
-    {
-        "A phantom (G2):".clone_into(title);
-    }
-    let others = all
+/// A finding has one counterexample for each of its anomalies.
+fn write_skew(found: &Classified) -> Option<&Witness> {
+    found.witnesses.get(
+        found
+            .anomalies()
+            .iter()
+            .position(|one| one.kind == AnomalyKind::G2Item)?,
+    )
+}
+
+/// Leads with a write skew that rests only on keys that scans did not find.
+fn with_phantom(mut found: Classified, mut phantom: Witness, level: IsolationLevel) -> Classified {
+    phantom.story.splice(..1, ["A phantom (G2):".to_owned()]);
+    let all = found
         .anomalies()
         .into_iter()
         .map(|one| one.kind)
-        .filter(|kind| *kind != AnomalyKind::G2Item);
-    Classified::new(phantom.finding, [AnomalyKind::G2].into_iter().chain(others))
+        .zip(std::mem::take(&mut found.witnesses));
+    let kinds: Vec<_>;
+    (kinds, found.witnesses) = [(AnomalyKind::G2, phantom)]
+        .into_iter()
+        .chain(all.filter(|(kind, _)| *kind != AnomalyKind::G2Item))
+        .unzip();
+    found.sentence = format!(
+        "Not {level}: a phantom (G2), in which scans missed keys that concurrent transactions wrote."
+    );
+    Classified::new(found.finding, kinds)
 }

@@ -95,7 +95,7 @@ impl Expanded {
         let mut expanded = Expanded::new(original);
         let empty = Steps {
             is_serial: implies(level, "serializable"),
-            has_stable_rows: crate::transactions::keeps_every_write(level),
+            has_stable_rows: crate::common::keeps_every_write(level),
             forbids_phantoms: forbids_phantoms(level),
             only_absences,
             ..Steps::default()

@@ -22,8 +22,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::Deserialize;
 
-use crate::common::{self, FINAL_KEYS, ValueGenerator};
-use crate::transactions::{keeps_every_write, step, transaction_call};
+use crate::common::{self, FINAL_KEYS, ValueGenerator, keeps_every_write, step, transaction_call};
 use crate::{Call, Gap, GapKind, MinimumCoverage, Options, Updates, Workload};
 pub(crate) use check::claim_of;
 pub use check::{Claim, check, has_ranges};

@@ -170,7 +170,9 @@ impl TableWorkload {
         // A fix may turn a script's write into a conflict.
         let may_conflict =
             !self.script.is_empty() && matches!(step.f, Action::Update | Action::Remove | Action::Commit);
-        if step.f == Action::Ping || may_conflict {
+        // A failed step may have ended its transaction.
+        let is_cleanup = step.f == Action::Rollback && self.errors > 1;
+        if step.f == Action::Ping || may_conflict || is_cleanup {
             return;
         }
         let obstacle = self

@@ -66,23 +66,26 @@ impl Violation {
             Action::Select if step.limit.is_some() => (AnomalyKind::WrongLimit, "a query with a limit"),
             _ => (AnomalyKind::WrongRows, "a query"),
         };
-        let difference = if found.len().max(expected.len()) <= MAX_SHOWN_ROWS {
-            format!("returned {} instead of {}", show(found), show(&expected))
-        } else if found_set == expected_set {
-            let same = found.iter().zip(&expected).take_while(|(a, b)| a == b).count();
-            format!(
-                "returned {} instead of {}, from row {} on",
-                show(&found[same..]),
-                show(&expected[same..]),
-                same + 1
-            )
-        } else {
-            format!(
-                "missed {} and added {}",
-                show(&expected_set - &found_set),
-                show(&found_set - &expected_set)
-            )
-        };
+        let same = found.iter().zip(&expected).take_while(|(a, b)| a == b).count();
+        let difference =
+            if found.len().max(expected.len()) - same <= MAX_SHOWN_ROWS || found_set == expected_set {
+                let position = if same > 0 {
+                    format!(" after row {same}")
+                } else {
+                    String::new()
+                };
+                format!(
+                    "returned {} instead of {}{position}",
+                    show(&found[same..]),
+                    show(&expected[same..])
+                )
+            } else {
+                format!(
+                    "missed {} and added {}",
+                    show(&expected_set - &found_set),
+                    show(&found_set - &expected_set)
+                )
+            };
         Some(Violation::new(kind, format!("{subject} {difference}")))
     }
 }

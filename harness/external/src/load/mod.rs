@@ -28,7 +28,8 @@ pub fn depends_on_driver(load: Load) -> bool {
 
 /// The part of the load options that the runner applies.
 pub(super) fn traffic(record: &TestRecord, system_file: &SystemFile) -> Traffic {
-    let has_deletes = record.load.has(LoadOption::Deletes)
+    // The runner would send deletes outside of transactions.
+    let has_deletes = record.load.has(LoadOption::Deletes) && record.workload != "txn-register"
         || record.workload == "delete" && system_file.own_workload("delete").is_none();
     Traffic {
         bursts: record.load.has(LoadOption::Bursts),
