@@ -1,17 +1,17 @@
 //! `durability = "prefix"`: the tests in which a power failure's permitted loss can be told from a violation.
 
-use crate::crash_states::faults::restricted_sort;
-
 use perjury_engine::{Error, Result, UnsupportedFaults};
-use perjury_nemesis::ExternalSort;
+
 use perjury_nemesis::faults::failpoint::Effect;
 use perjury_nemesis::faults::power_failure;
-use perjury_nemesis::{Fault, FaultSort, Nemesis, Situation};
+use perjury_nemesis::{ExternalSort, Fault, FaultSort, Nemesis, Situation};
 use perjury_results::{TestRecord, implied_promise};
 use perjury_runner::PermittedLoss;
 use perjury_workloads::Options;
 
 use perjury_system_file::SystemFile;
+
+use crate::crash_states::faults::restricted_sort;
 
 const UNKNOWN_INSTANT: &str =
     "with durability = \"prefix\", only --crash-states can place a power failure at a file operation";

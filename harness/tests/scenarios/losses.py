@@ -1,4 +1,4 @@
-"""A set in a log with one segment per start. It syncs only the current segment. Usage: losses.py PORT FOLDER MODE"""
+"""A set in a log with one segment per start. Usage: losses.py PORT FOLDER MODE"""
 
 import json
 import os
@@ -7,8 +7,12 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 port, folder, mode = int(sys.argv[1]), Path(sys.argv[2]), sys.argv[3]
-segments, buffer = sorted(folder.iterdir()), []
-entries = [entry for segment in segments for entry in segment.read_text().split()]
+segments, entries, buffer = sorted(folder.iterdir()), [], []
+for segment in segments:
+    with segment.open() as file:
+        entries += file.read().split()
+        if mode != "trusts-cache":
+            os.fsync(file)
 log = os.open(folder / f"{len(segments):03}", os.O_WRONLY | os.O_CREAT)
 
 

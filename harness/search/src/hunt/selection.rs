@@ -8,6 +8,7 @@ use perjury_nemesis::faults::failpoint::{Effect, PointKind};
 use perjury_nemesis::faults::graceful_restart;
 use perjury_nemesis::{ExternalSort, FaultSort, NamedNemesis, stream};
 use perjury_results::hunt::HuntCoverage;
+use perjury_workloads::scan::TXN_SCAN;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
@@ -95,13 +96,12 @@ impl<'a> Selection<'a> {
         self.contended.sort_by_key(|name| file.model(name).is_none());
         // Every model has its own operations, while the built-in workloads share theirs.
         self.contended.truncate(file.models.len().max(1));
-        self.contended.retain(|name| !choices.is_table(name));
-        self.contended.extend(
-            choices
-                .workloads
-                .iter()
-                .filter(|name| choices.is_free && choices.is_table(name)),
-        );
+        // Most bugs in ranges need no fault either.
+        let has_ranges = |name: &&String| {
+            choices.is_free && (choices.is_table(name) || *name == TXN_SCAN && file.scan.is_some())
+        };
+        self.contended.retain(|name| !has_ranges(name));
+        self.contended.extend(choices.workloads.iter().filter(has_ranges));
         !self.opening.is_empty() || !self.contended.is_empty()
     }
 

@@ -7,7 +7,7 @@ use perjury_nemesis::faults::failpoint::During;
 use perjury_nemesis::{Node, Plan, PlanStep, StepKind};
 use perjury_results::Evidence;
 use perjury_runner::Phase;
-use perjury_workloads::table::Step;
+use perjury_workloads::table::{Step, parse_program};
 
 use super::aim::{Cluster, aim_at_leader, pin_if_missed, rotate};
 
@@ -74,12 +74,7 @@ impl Case {
             time_limit_ms: test.time_limit_ms,
             concurrency: test.concurrency,
             keys: test.keys,
-            program: test
-                .program
-                .iter()
-                .flat_map(perjury_workloads::table::parse_program)
-                .flatten()
-                .collect(),
+            program: test.program.iter().flat_map(parse_program).flatten().collect(),
         }
     }
 
