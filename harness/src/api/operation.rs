@@ -213,6 +213,8 @@ mod tests {
         let mut random = perjury_nemesis::stream(1, "workload");
         for row in perjury_workloads::CATALOGUE.iter().filter(|row| {
             !row.operations().is_empty() && !["queue", "kafka-txn", "watch", "lock"].contains(&row.name)
+// These reject a Rust client.
+&& !perjury_workloads::DECLARED.contains(&row.name)
         }) {
             let mut workload = row.make(&Default::default());
             let mut calls: Vec<Call> = (0..300)

@@ -127,6 +127,7 @@ fn options_of(workload: &str) -> &'static [&'static str] {
 
 #[cfg(test)]
 mod tests {
+    use perjury_checker::{HistoryBuilder, Outcome, Value};
     use perjury_workloads::Options;
 
     use super::*;
@@ -156,7 +157,18 @@ mod tests {
         for workload in perjury_workloads::all() {
             let calls = |options: &Options| {
                 let (mut workload, mut rng) = (workload.make(options), perjury_nemesis::stream(1, "test"));
-                Vec::from_iter((0..300).map(|call| workload.next(call % 30, &mut rng)))
+                Vec::from_iter((0..300).map(|call| {
+                    let Some(steps) = workload.steps() else {
+                        return workload.next(call % 30, &mut rng);
+                    };
+                    let (call, mut history) = (steps.next_step(&mut rng), HistoryBuilder::default());
+                    history
+                        .invoke(0, 0, call.f.name(), &call.key, call.value.clone())
+                        .unwrap();
+                    history.complete(0, 0, Outcome::Ok, Value::Nil).unwrap();
+                    workload.on_completed(&history.finish().operations[0]);
+                    call
+                }))
             };
             for (name, options) in WORKLOAD_OPTIONS.iter().zip(&changed) {
                 if (calls(options) != calls(&default)) != options_of(workload.name).contains(name) {
