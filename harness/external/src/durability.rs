@@ -4,14 +4,12 @@ use perjury_engine::{Error, Result, UnsupportedFaults};
 
 use perjury_nemesis::faults::failpoint::Effect;
 use perjury_nemesis::faults::power_failure;
-use perjury_nemesis::{ExternalSort, Fault, FaultSort, Nemesis, Situation};
+use perjury_nemesis::{DiskFault, ExternalFault, ExternalSort, Fault, FaultSort, Nemesis, Situation};
 use perjury_results::{TestRecord, implied_promise};
 use perjury_runner::PermittedLoss;
 use perjury_workloads::Options;
 
 use perjury_system_file::SystemFile;
-
-use crate::crash_states::faults::restricted_sort;
 
 const UNKNOWN_INSTANT: &str =
     "with durability = \"prefix\", only --crash-states can place a power failure at a file operation";
@@ -67,6 +65,28 @@ fn fault_obstacle(system_file: &SystemFile, record: &TestRecord, sort: FaultSort
     }
     // A node restarts within that fault, so the history does not show which writes came before the failure.
     test_obstacle(system_file, record).or_else(|| sort.failpoint().map(|_| UNKNOWN_INSTANT.to_owned()))
+}
+
+/// The sort of a fault, if some tests cannot have it.
+pub(crate) fn restricted_sort(fault: &Fault) -> Option<FaultSort> {
+    match *fault {
+        Fault::Kill { .. } => Some(FaultSort::Kill),
+        Fault::Clock { .. } => Some(FaultSort::ClockJump),
+        Fault::Leave { .. } => Some(FaultSort::Membership),
+        Fault::Disk {
+            defect: DiskFault::Full,
+            ..
+        } => Some(FaultSort::DiskFull),
+        Fault::External { action, .. } => Some(FaultSort::External(match action {
+            ExternalFault::Corrupt(fault) => ExternalSort::Corrupt(fault.damage),
+            ExternalFault::Upgrade(_) => ExternalSort::Upgrade(()),
+            ExternalFault::Defined(fault) => ExternalSort::Defined(fault.name),
+            ExternalFault::Failpoint(fault) => ExternalSort::Failpoint(fault.effect),
+            ExternalFault::GracefulRestart(_) => ExternalSort::GracefulRestart(()),
+            _ => return None,
+        })),
+        _ => None,
+    }
 }
 
 /// Why a kind of fault cannot be checked if kills may lose writes.

@@ -334,7 +334,7 @@ pub struct SystemFile {
     /// Whether a power failure may lose the latest writes.
     pub has_prefix_durability: bool,
     /// What else the file says about crashes.
-    pub losses: losses::Losses,
+    pub losses: Losses,
     /// Whether the store holds only the workload's ordinary keys.
     pub has_fixed_keys: bool,
     /// Whether disk faults cover the shared directory, instead of those of the nodes.
@@ -371,6 +371,17 @@ pub struct SystemFile {
     pub placement: Placement,
     /// The settings given by `--set`.
     pub settings: BTreeMap<String, String>,
+}
+
+/// The keys under `[node]` that refine `durability`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Losses {
+    /// `max_loss`.
+    pub max: Option<Duration>,
+    /// `kill_loses_writes`.
+    pub includes_kills: bool,
+    /// `keep_page_cache`.
+    pub keeps_page_cache: bool,
 }
 
 /// The default number of nodes.

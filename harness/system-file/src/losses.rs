@@ -1,19 +1,6 @@
-//! What a crash may lose.
-
-use std::time::Duration;
+//! Validates what a crash may lose.
 
 use crate::check::Validator;
-
-/// The keys under `[node]` that refine `durability`.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Losses {
-    /// `max_loss`.
-    pub max: Option<Duration>,
-    /// `kill_loses_writes`.
-    pub includes_kills: bool,
-    /// `keep_page_cache`.
-    pub keeps_page_cache: bool,
-}
 
 impl Validator<'_> {
     pub(super) fn check_losses(&mut self) {

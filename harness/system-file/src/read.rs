@@ -68,7 +68,7 @@ pub(super) struct SystemFileReader<'t> {
     failover: Failover,
     durable_setup: bool,
     has_prefix_durability: bool,
-    losses: crate::losses::Losses,
+    losses: crate::Losses,
     has_fixed_keys: bool,
     shared_disk: bool,
     localhost: Option<bool>,

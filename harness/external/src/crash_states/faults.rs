@@ -2,14 +2,13 @@
 
 use perjury_engine::{Error, Result};
 use perjury_nemesis::faults::custom::Defined;
-use perjury_nemesis::{
-    DiskFault, ExternalFault, ExternalSort, Fault, FaultSort, Node, Plan, Target, TargetClass, stream,
-};
+use perjury_nemesis::{ExternalFault, Fault, FaultSort, Node, Plan, Target, TargetClass, stream};
 use perjury_verdict::FaultRecord;
 use perjury_workloads::{Gap, GapKind};
 use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::{allows_fault, maintenance_faults};
+use crate::durability::restricted_sort;
 use perjury_system_file::SystemFile;
 
 /// A restart runs at most this many maintenance faults, so that its cost does not grow with the file.
@@ -35,28 +34,6 @@ pub fn validate_plan(system_file: &SystemFile, plan: &Plan) -> Result<()> {
         system_file,
         plan.faults().filter_map(|(_, fault)| restricted_sort(fault)),
     )
-}
-
-/// The sort of a fault, if some tests cannot have it.
-pub(crate) fn restricted_sort(fault: &Fault) -> Option<FaultSort> {
-    match *fault {
-        Fault::Kill { .. } => Some(FaultSort::Kill),
-        Fault::Clock { .. } => Some(FaultSort::ClockJump),
-        Fault::Leave { .. } => Some(FaultSort::Membership),
-        Fault::Disk {
-            defect: DiskFault::Full,
-            ..
-        } => Some(FaultSort::DiskFull),
-        Fault::External { action, .. } => Some(FaultSort::External(match action {
-            ExternalFault::Corrupt(fault) => ExternalSort::Corrupt(fault.damage),
-            ExternalFault::Upgrade(_) => ExternalSort::Upgrade(()),
-            ExternalFault::Defined(fault) => ExternalSort::Defined(fault.name),
-            ExternalFault::Failpoint(fault) => ExternalSort::Failpoint(fault.effect),
-            ExternalFault::GracefulRestart(_) => ExternalSort::GracefulRestart(()),
-            _ => return None,
-        })),
-        _ => None,
-    }
 }
 
 /// A gap for each fault of the file that a recording tried, but that never succeeded.
