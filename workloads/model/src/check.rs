@@ -25,6 +25,9 @@ fn mistaken(found: Classified, why: &str) -> Classified {
 impl Model {
     /// Checks that the operations on each key are linearizable.
     pub fn check(self: &Arc<Self>, history: &History, options: &Options) -> Classified {
+        if let Some(model) = self.with_string_arguments(history) {
+            return Arc::new(model).check(history, options);
+        }
         if let Some((why, rest)) = self.missing_field(history) {
             let found = Arc::new(rest).check(history, options);
             return if found.verdict == Verdict::Invalid {

@@ -1,5 +1,7 @@
 //! Finds results that do not fit the model's in their form. That is a mistake in the model, and no violation.
 
+use std::collections::BTreeSet;
+
 use minijinja::Value as Data;
 use minijinja::value::ValueKind;
 use perjury_checker::history::access::is_ok;
@@ -39,6 +41,24 @@ impl Model {
                 );
                 Some((why, rest))
             })
+    }
+
+    /// If arguments spell one fraction in two ways, as the versions 1.1 and 1.10 do, returns a model that keeps them apart.
+    pub(crate) fn with_string_arguments(&self, history: &History) -> Option<Model> {
+        let arguments = history.operations.iter().flat_map(|one| elements(&one.argument));
+        let fractions = BTreeSet::from_iter(arguments.filter_map(|argument| match argument {
+            Value::Text(text) if text.contains('.') && text.parse::<f64>().is_ok() => Some(&**text),
+            _ => None,
+        }));
+        let has_twin = |text: &&str| text.ends_with('0') && fractions.contains(text.trim_end_matches('0'));
+        (self.operations.iter().any(|one| !one.keeps_strings) && fractions.iter().any(has_twin)).then(|| {
+            let mut model = self.clone();
+            model
+                .operations
+                .iter_mut()
+                .for_each(|one| one.keeps_strings = true);
+            model
+        })
     }
 
     /// A field that the system adds to every result, such as an ID.

@@ -56,6 +56,8 @@ pub struct Definition {
     /// The whole result, or some of its fields.
     pub(crate) returns: Vec<(Option<String>, Expression)>,
     pub(crate) weight: usize,
+    /// Whether an argument without choices stays a string if it looks like a fraction.
+    pub(crate) keeps_strings: bool,
     /// The index of the operation from whose earlier call it takes arguments.
     pub(crate) source: Option<usize>,
     /// Whether an argument of some operation needs its result.
@@ -165,14 +167,15 @@ impl Definition {
             };
             match value {
                 Value::Text(text)
-                    if !choices.is_empty() && choices.iter().all(|one| one.as_str().is_some()) =>
+                    if (self.keeps_strings || !choices.is_empty())
+                        && choices.iter().all(|one| one.as_str().is_some()) =>
                 {
                     Data::from(&**text)
                 }
                 Value::Text(text)
                     if !choices.is_empty()
                         && choices.iter().all(Data::is_number)
-                        && let Some(number) = numbers::parse(text) =>
+                        && let Some(number) = numbers::parse_exact(text) =>
                 {
                     number
                 }

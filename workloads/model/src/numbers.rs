@@ -5,6 +5,8 @@ use minijinja::Value;
 const MAX_PLACES: f64 = 9.0;
 /// A float holds every decimal number with this many digits.
 const EXACT_DIGITS: f64 = 15.0;
+/// A larger number would have fewer than two exact places.
+const MAX_FRACTION: f64 = 1e13;
 
 /// Rounds to the places that are exact in a number as large as `magnitude`. A whole number becomes an integer.
 fn round(fraction: f64, magnitude: f64) -> Value {
@@ -63,7 +65,7 @@ pub(crate) fn compute(a: Value, operator: &str, b: Value) -> Option<Value> {
         "//" => quotient.floor(),
         _ => snap(a - quotient.floor() * b, a.abs()),
     };
-    result.is_finite().then(|| from_float(result))
+    (result.abs() < MAX_FRACTION).then(|| from_float(result))
 }
 
 /// The filter `round`. Halves go away from zero, as in SQL.
@@ -84,9 +86,17 @@ pub(crate) fn parse(text: &str) -> Option<Value> {
         .or_else(|| text.parse().ok().filter(|one: &f64| one.is_finite()).map(number))
 }
 
+/// Like [`parse`], unless rounding would remove more than the error of binary arithmetic.
+pub(crate) fn parse_exact(text: &str) -> Option<Value> {
+    let (rounded, given) = (parse(text)?, text.trim().parse::<f64>().ok()?);
+    let error = || f64::try_from(rounded.clone()).map_or(0.0, |rounded| (rounded - given).abs());
+    let is_whole = text.trim().parse::<i128>().is_ok();
+    (is_whole || given.abs() < MAX_FRACTION && error() <= 2.0 * f64::EPSILON * given.abs()).then_some(rounded)
+}
+
 pub(crate) fn as_number(value: &Value) -> Option<Value> {
     match value.as_str() {
-        Some(text) => parse(text),
+        Some(text) => parse_exact(text),
         None if value.is_integer() => Some(value.clone()),
         None => f64::try_from(value.clone()).ok().map(number),
     }

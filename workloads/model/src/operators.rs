@@ -93,14 +93,16 @@ fn is_same(a: &Value, b: &Value) -> bool {
 /// Whether `+` and `<` have only one meaning for two operands that are no numbers.
 fn are_alike(a: &Value, b: &Value) -> bool {
     is_list(a) && is_list(b)
-        || a.as_str().and(b.as_str()).is_some() && as_number(a).and(as_number(b)).is_none()
+        || a.as_str()
+            .zip(b.as_str())
+            .is_some_and(|(a, b)| numbers::parse(a).and(numbers::parse(b)).is_none())
 }
 
 fn mismatch(a: &Value, operator: &str, b: &Value) -> Error {
-    let hint = a
-        .as_str()
-        .or(b.as_str())
-        .map_or("", |_| "; use |float for a number, or ~ to join strings");
+    let hint = a.as_str().or(b.as_str()).map_or(
+        "",
+        |_| "; use |float for a number of up to nine places and 15 digits, or ~ to join strings",
+    );
     invalid(format!("{} {operator} {} is not defined{hint}", show(a), show(b)))
 }
 
@@ -173,9 +175,11 @@ fn with_case(options: &Kwargs) -> Kwargs {
         .collect()
 }
 
-fn sum(list: &Value, options: Kwargs) -> Result<Value, Error> {
-    let (attribute, start): (Option<&str>, Option<Value>) =
-        (options.get("attribute")?, options.get("start")?);
+fn sum(list: &Value, attribute: Option<&str>, start: Option<Value>, options: Kwargs) -> Result<Value, Error> {
+    let (attribute, start) = (
+        attribute.or(options.get("attribute")?),
+        start.or(options.get("start")?),
+    );
     options.assert_all_used()?;
     list.try_iter()?
         .try_fold(start.unwrap_or(0.into()), |total, item| {

@@ -69,7 +69,7 @@ pub(crate) fn to_history(data: &Data) -> Value {
 /// The fraction that a history has as this string. `1.10` and `3` can only have been strings.
 fn parse_fraction(text: &str) -> Option<Data> {
     let fraction = text.parse::<f64>().ok()?;
-    (text.contains('.') && fraction.to_string() == text).then(|| numbers::number(fraction))
+    (text.contains('.') && fraction.to_string() == text).then(|| numbers::parse_exact(text))?
 }
 
 /// The entries of a value that was a table.
