@@ -281,10 +281,18 @@ impl Runner {
         }
         let (attempts, nodes) = (check.attempts, self.live_nodes());
         let has_room = self.now_ns >= check.next_ns && self.clients.busy() < nodes.len();
-        let Some(&client) = self.clients.idle.front().filter(|_| has_room) else {
+        let Some(mut client) = self.clients.idle.front().copied().filter(|_| has_room) else {
             return;
         };
-        let write = self.choose_write(client, true);
+        let mut write = self.choose_write(client, true);
+        // Some clients of an external system only watch or consume.
+        for _ in 1..self.clients.idle.len() {
+            if write.is_none() && self.options.external.is_some() {
+                self.clients.idle.rotate_left(1);
+                client = self.clients.idle[0];
+                write = self.choose_write(client, true);
+            }
+        }
         if write.is_none() && attempts == 0 {
             // The workload only reads, or its coverage has a gap because no write ever succeeded.
             return self.finish_test(out);

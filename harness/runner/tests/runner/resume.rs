@@ -65,8 +65,7 @@ fn restart_correctly(cluster: &Cluster, test: &FinishedTest, at_ns: u64) -> (Clu
     let resumed = image.restart(&test.checkpoint_at(at_ns));
     let (summary, name) = (verdict(&resumed), cluster.workload);
     assert_eq!(summary.exit_code, exit::VALID, "{name} at {at_ns}: {summary:?}");
-    // The last write is left out if it falls to a client that only watches.
-    assert!(resumed.accepted_write || name == "watch", "{name} at {at_ns}");
+    assert!(resumed.accepted_write, "{name} at {at_ns}");
     let events = image.notices.iter().filter_map(|notice| match notice {
         Notice::Event(event) => Some(event.clone()),
         _ => None,
