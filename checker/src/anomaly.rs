@@ -224,6 +224,23 @@ impl Classified {
         anomalies
     }
 
+    /// The first counterexample of a kind.
+    pub fn counterexample(&self, kind: AnomalyKind) -> Option<&crate::Witness> {
+        self.witnesses
+            .get(self.kinds.iter().position(|(other, _)| *other == kind)?)
+    }
+
+    /// Removes the counterexamples of the kind `old`, and puts one of the kind `new` first.
+    pub fn replace_counterexample(&mut self, old: AnomalyKind, new: AnomalyKind, witness: crate::Witness) {
+        let mut kinds = self.kinds.iter();
+        self.finding
+            .witnesses
+            .retain(|_| kinds.next().is_none_or(|(kind, _)| *kind != old));
+        self.kinds.retain(|(kind, _)| *kind != old);
+        self.finding.witnesses.insert(0, witness);
+        self.kinds.insert(0, (new, None));
+    }
+
     /// The kind of the first counterexample, if the finding is invalid.
     pub fn kind(&self) -> Option<AnomalyKind> {
         self.anomalies().first().map(|anomaly| anomaly.kind)

@@ -121,6 +121,12 @@ pub trait Steps {
     /// The call that ends all open transactions.
     fn closing_step(&self) -> Call;
 
+    /// Whether the next call only probes a system that has stopped responding.
+    fn is_waiting(&self) -> bool;
+
+    /// Whether all nodes have to be killed and started again before the next call. Each restart is reported once.
+    fn take_restart(&mut self) -> bool;
+
     /// Whether a call can go to another node than the one before it.
     fn may_move(&self, call: &Call) -> bool;
 }

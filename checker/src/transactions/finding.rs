@@ -24,6 +24,16 @@ impl Analysis<'_> {
     /// Like [`Analysis::finding_at`], with the kinds of the counterexamples.
     #[doc(hidden)]
     pub fn classify(&self, level: IsolationLevel) -> Classified {
+        self.build_finding(level, true)
+    }
+
+    /// Like [`Analysis::classify`], but claims nothing about other levels.
+    #[doc(hidden)]
+    pub fn classify_alone(&self, level: IsolationLevel) -> Classified {
+        self.build_finding(level, false)
+    }
+
+    fn build_finding(&self, level: IsolationLevel, names_others: bool) -> Classified {
         let frames = &self.transactions.frames;
         let (verdict, why_unknown) = if frames.iter().all(|frame| frame.outcome != Outcome::Ok) {
             (Verdict::Unknown, "no transaction committed".to_owned())
@@ -41,6 +51,7 @@ impl Analysis<'_> {
                  every read."
                     .to_owned()
             }
+            Verdict::Valid if !names_others => format!("The history is {level}."),
             Verdict::Valid if self.only.is_some() => {
                 format!("The history is {level}. For the strongest level that holds, omit --isolation.")
             }
@@ -55,10 +66,12 @@ impl Analysis<'_> {
                     Some(searched) => vec![searched.phenomenon()],
                     None => self.anomalies_against(level).collect(),
                 };
+                let others =
+                    names_others.then(|| format!(" What still holds: {}.", self.describe_strongest(level)));
                 format!(
-                    "Not {level}: {} What still holds: {}.",
+                    "Not {level}: {}{}",
                     describe_anomalies(found, evidence.first()),
-                    self.describe_strongest(level)
+                    others.unwrap_or_default()
                 )
             }
         };

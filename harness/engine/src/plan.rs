@@ -19,6 +19,7 @@ use crate::{checks, record};
 /// # Errors
 /// If the spec is invalid, or asks for something that the system or this machine cannot do.
 pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord> {
+    let has_time_limit = spec.time_limit.is_some();
     let spec = &timing::with_recording_defaults(spec);
     let expected = Expectation::new(spec.expect, spec.isolation)?;
     let mut record = record::of_spec(spec)?;
@@ -29,6 +30,22 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
         role.parse::<TargetClass>().map_err(Error::usage)?;
     }
     let profile = environment.describe(spec, expected, &mut record)?;
+    let least = profile.least_recording;
+    if spec.crash_states.is_some() && spec.time_limit.is_some_and(|limit| limit < least) {
+        return match has_time_limit {
+            true => Err(Error::Usage(format!(
+                "the recording is too short to check max_loss\nhint: use --time-limit {}s",
+                least.as_secs_f64().ceil()
+            ))),
+            false => plan(
+                environment,
+                &TestSpec {
+                    time_limit: Some(least),
+                    ..spec.clone()
+                },
+            ),
+        };
+    }
     let nemesis = Nemesis::parse(&spec.nemesis, profile.file.as_ref()).map_err(Error::usage)?;
     expected.validate(&record.workload, external)?;
     if nemesis.has_traitors() && record.traitors.is_empty() {

@@ -14,6 +14,8 @@ pub struct Profile {
     pub reports_leader: bool,
     /// The shortest recovery limit with which a correct cluster passes, in milliseconds.
     pub least_recovery_limit_ms: u64,
+    /// The shortest recording for crash states in which some writes have to become durable.
+    pub least_recording: std::time::Duration,
     /// The clock drift that the system tolerates, if it states one.
     pub drift_limit_ppm: Option<u32>,
     /// For an external system: the faults and roles in its file.

@@ -41,14 +41,9 @@ pub(crate) fn table_obstacle(
     obstacle.or_else(|| config.obstacle(level.unwrap_or_default()))
 }
 
-/// Whether a test has the built-in workload `table`.
-pub(crate) fn is_table(system_file: &SystemFile, workload: &str) -> bool {
-    workload == table::NAME && system_file.table.is_some()
-}
-
 /// Rejects a test that the model of a table cannot check.
 pub(crate) fn validate(system_file: &SystemFile, record: &TestRecord) -> Result<()> {
-    let problem = match is_table(system_file, &record.workload) {
+    let problem = match system_file.is_table(&record.workload) {
         true if record.keys > table::MAX_KEYS => Some(format!(
             "--keys is at most {} for the workload table",
             table::MAX_KEYS
@@ -73,8 +68,12 @@ pub(crate) fn build(
     record: &TestRecord,
     options: &Options,
 ) -> Result<Option<Box<dyn Workload>>> {
-    if is_table(system_file, &record.workload) {
-        let config = system_file.table_config().map_err(Error::Usage)?;
+    if system_file.is_table(&record.workload) {
+        let mut config = system_file.table_config().map_err(Error::Usage)?;
+        // A restart would interfere with other faults.
+        if !record.plan.steps.is_empty() || record.crash_states_ms.is_some() {
+            config.supports.remove(&table::Feature::Restart);
+        }
         let invalid = |why| Error::Usage(format!("the plan's program is invalid: {why}"));
         let script = record
             .program
@@ -82,7 +81,10 @@ pub(crate) fn build(
             .map_or(Ok(Vec::new()), table::parse_program)
             .map_err(invalid)?;
         if let Some(index) = script.iter().position(|step| !config.allows(step)) {
-            return Err(invalid(format!("[table] does not support step {}", index + 1)));
+            return Err(invalid(format!(
+                "[table] does not support step {} in this test",
+                index + 1
+            )));
         }
         return Ok(Some(Box::new(TableWorkload::new(config, script, options))));
     }

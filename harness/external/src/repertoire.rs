@@ -124,7 +124,7 @@ pub fn workloads(
         .unwrap_or_else(|| perjury_results::implied_promise(system_file.isolation));
     if let Some(why) = declared::table_obstacle(system_file, system_file.isolation, promise, most) {
         events.note(format_args!("leaving out table: {why}"));
-        names.retain(|name| !declared::is_table(system_file, name));
+        names.retain(|name| !system_file.is_table(name));
     }
     // `cas` also reads and writes.
     if names.contains(&"cas") {

@@ -45,7 +45,7 @@ pub fn serves_workload(system_file: &SystemFile, workload: &str) -> bool {
         && (system_file.model(workload).is_some()
             || asked.iter().all(|key| system_file.modelled(key).is_none()))
         && (system_file.clients.has_driver()
-            || declared::is_table(system_file, workload)
+            || system_file.is_table(workload)
             || asked.iter().all(|key| operations.contains_key(*key)))
 }
 
@@ -100,7 +100,7 @@ pub fn choose_workload<'a>(
     expected: Expectation,
 ) -> Result<&'a str> {
     let name = find_workload(system_file, given, expected)?;
-    if declared::is_table(system_file, name) {
+    if system_file.is_table(name) {
         let level = expected.isolation.or(system_file.isolation);
         let promise = expected
             .registers

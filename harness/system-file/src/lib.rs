@@ -504,6 +504,13 @@ impl SystemFile {
         self.groups.iter().position(|group| group.name == name)
     }
 
+    /// The shortest recording for crash states in which `max_loss` protects some writes.
+    pub fn least_recording(&self) -> Duration {
+        self.losses
+            .max
+            .map_or(Duration::ZERO, |max| max + Duration::from_secs(2))
+    }
+
     /// The workload of this name, if the file defines its operations.
     pub fn own_workload(&self, name: &str) -> Option<&WorkloadTable> {
         self.workloads

@@ -21,7 +21,7 @@ pub(super) const TABLE_KEYS: &[keys::Key] = &[
     keys::Key {
         name: "supports",
         kind: Kind::OneOrMore,
-        about: "Any of `transactions`, `savepoints`, `cursors` and `reopen`. With SQL, also `indexes`; without, `descending` and `seek`.",
+        about: "Any of `transactions`, `savepoints`, `cursors`, `reopen` and `restart`, which kills all nodes in runs without other faults. With SQL, also `indexes`; without, `descending` and `seek`.",
         example: r#"["transactions", "indexes"]"#,
     },
     keys::Key {
@@ -134,6 +134,11 @@ impl SystemFile {
         })
     }
 
+    /// Whether a workload or an operation is the built-in `table`.
+    pub fn is_table(&self, name: &str) -> bool {
+        name == NAME && self.table.is_some()
+    }
+
     /// Whether the built-in client sends the statements of a table's steps itself.
     pub fn sends_statements(&self) -> bool {
         self.table.is_some() && self.clients.driver.is_none() && !self.clients.operations.contains_key(NAME)
@@ -151,6 +156,10 @@ impl ProgramTable {
             |key| self.texts.iter().any(|text| text.key == key),
         );
         let problems = [
+            (
+                has(Feature::Restart) && file.losses.includes_kills,
+                "\"restart\" needs kills that lose no writes",
+            ),
             (
                 file.built_in_operation(NAME).is_none() || file.own_workload(NAME).is_some(),
                 "the name table is reserved; rename your own workload or operation",

@@ -41,9 +41,17 @@ pub fn trials() -> Vec<Trial> {
                 &[
                     (BOUND, "never-syncs", 1),
                     (BOUND, "syncs", 0),
+                    ("durability = 'prefix'\nmax_loss = '1m'", "never-syncs", 2),
                     (PREFIX, "never-syncs", 0),
                 ],
             )
+        }),
+        scenario("losses::short-recording", &[Python, Fuse], |sandbox| {
+            fs::write(sandbox.path("losses.py"), include_str!("losses.py"))?;
+            fs::write(sandbox.path("losses.toml"), [FILE, BOUND].concat())?;
+            sandbox
+                .perjury("test --system losses.toml --set mode=syncs --crash-states 5s -t 1s")?
+                .expect(254, &["--time-limit 3s"])
         }),
         scenario("losses::kill", &[Python, Fuse], |sandbox| {
             run(sandbox, &[(PREFIX, "buffers", 1), (KILLS, "buffers", 0)])
@@ -71,7 +79,10 @@ fn run(sandbox: &Sandbox, cases: &[(&str, &str, i32)]) -> Result<(), Failed> {
             sandbox.path("runs/latest/history.jsonl"),
             sandbox.path("copy.jsonl"),
         )?;
-        sandbox.perjury("check copy.jsonl")?.expect(*code, &[])?;
+        // A history has no gaps in its coverage.
+        sandbox
+            .perjury("check copy.jsonl")?
+            .expect(i32::from(*code == 1), &[])?;
     }
     Ok(())
 }

@@ -3,8 +3,10 @@
 use std::fs;
 
 use libtest_mimic::{Failed, Trial};
+use serde_json::json;
 
 use crate::needs::Need::{Fuse, Python};
+use crate::plans::{kill, plan};
 use crate::sandbox::{Sandbox, example};
 use crate::scenario;
 
@@ -14,6 +16,8 @@ const USAGE: i32 = 254;
 pub fn trials() -> Vec<Trial> {
     vec![
         scenario("ranges::table", &[Python], table),
+        scenario("ranges::lost-keys", &[Python], lost_keys),
+        scenario("ranges::restart", &[Python], restart),
         scenario("ranges::crash-states", &[Python, Fuse], crash_states),
         scenario("ranges::transactions", &[Python], transactions),
         scenario("ranges::declarations", &[Python], declarations),
@@ -54,6 +58,55 @@ fn table(sandbox: &Sandbox) -> Result<(), Failed> {
     sandbox.perjury("regress bug.json")?.expect(1, &[])?;
     prepare(sandbox)?;
     sandbox.perjury("regress bug.json --runs 1")?.expect(0, &[])
+}
+
+fn restart(sandbox: &Sandbox) -> Result<(), Failed> {
+    prepare(sandbox)?;
+    sandbox.edit(
+        "sqlite.toml",
+        r"(?s)txn = .*",
+        "table = 'POST /table {{ step|tojson }}'\n[table]\nsql = true\nsupports = ['restart']",
+    )?;
+    sandbox
+        .perjury("try sqlite.toml --nodes 1")?
+        .expect(0, &["`table` on n1, which was killed"])?;
+    let program = json!([
+        {"f": "create", "text": "CREATE TABLE $TABLE (k INT, g INT, v INT, p TEXT)"},
+        {"f": "insert", "rows": [[1, 0, 1]]},
+        {"f": "count"},
+        {"f": "restart"},
+        {"f": "select"},
+    ]);
+    fs::write(
+        sandbox.path("plan.json"),
+        json!({"steps": [], "program": program}).to_string(),
+    )?;
+    test(sandbox, "-w table -t 5s --plan plan.json", 0, &[])?;
+    // A process hides all rows until it has created a table.
+    sandbox.edit(
+        "sessions.py",
+        "return rows",
+        "self.is_warm = getattr(self, 'is_warm', False) or f == 'create'; return rows * self.is_warm",
+    )?;
+    test(
+        sandbox,
+        "-w table -t 8s --plan plan.json",
+        1,
+        &["SIGKILL.*\n.*SELECT k"],
+    )
+}
+
+fn lost_keys(sandbox: &Sandbox) -> Result<(), Failed> {
+    prepare(sandbox)?;
+    fs::write(sandbox.path("plan.json"), plan([(2000, 2100, kill("n1"))]))?;
+    let options = "-w txn-scan -t 4s --rate 60 --concurrency 3 --plan plan.json --isolation read-committed --recovery-limit 5s";
+    test(sandbox, options, 0, &[])?;
+    sandbox.edit(
+        "host.py",
+        r"parse_args\(\)",
+        "parse_args(); args.file += str(random.random())",
+    )?;
+    test(sandbox, options, 1, &["none deleted it"])
 }
 
 fn crash_states(sandbox: &Sandbox) -> Result<(), Failed> {

@@ -111,7 +111,11 @@ impl Access {
     fn push(f: &str, target: &Value, value: &Value, has_result: bool, all: &mut Vec<Self>) -> Option<()> {
         let entry = |item: &Value| match (item, elements_of(item)) {
             (Value::Int(_) | Value::Text(_), _) => Some((item.clone(), None)),
-            (_, [key, value]) => Some((key.clone(), Some(value.clone()))),
+            // A key that is listed exists, also if its value is null.
+            (_, [key, value]) => Some((
+                key.clone(),
+                Some(value.clone()).filter(|value| *value != Value::Nil),
+            )),
             _ => None,
         };
         all.push(match f {
@@ -145,7 +149,7 @@ impl Access {
     }
 }
 
-fn accesses_of(operation: &Operation) -> Option<Vec<Access>> {
+pub(super) fn accesses_of(operation: &Operation) -> Option<Vec<Access>> {
     let (mut all, has_result, result) = (Vec::new(), is_ok(operation), &operation.completion.value);
     let (f, argument, key) = (
         operation.f.name(),

@@ -3,7 +3,7 @@
 use perjury_checker::anomaly::{AnomalyKind, Classified, undecided};
 use perjury_checker::history::access::elements_of;
 use perjury_checker::models::Cell;
-use perjury_checker::transactions::{IsolationLevel, TransactionModel};
+use perjury_checker::transactions::{IsolationLevel, Transactions, analyse_for};
 use perjury_checker::{
     Finding, Function, History, Operation, Options, Value, Verdict, Witness, linearizability,
 };
@@ -39,16 +39,20 @@ impl Claim {
 
 /// Whether a history has a scan or a range delete.
 pub fn has_ranges(history: &History) -> bool {
-    let is_range = |name: &str| [SCAN, DELETE_RANGE].contains(&name);
-    let has_step = |steps| {
-        elements_of(steps)
-            .iter()
-            .any(|step| matches!(elements_of(step), [Value::Text(f), ..] if is_range(f)))
-    };
-    history.operations.iter().any(|one| {
-        is_range(one.f.name())
-            || one.f == Function::Txn && (has_step(&one.argument) || has_step(&one.completion.value))
-    })
+    history
+        .operations
+        .iter()
+        .any(|one| uses(one, SCAN) || uses(one, DELETE_RANGE))
+}
+
+/// Whether an operation or one of its steps has this function.
+pub(super) fn uses(operation: &Operation, name: &str) -> bool {
+    let mut steps = [&operation.argument, &operation.completion.value]
+        .into_iter()
+        .flat_map(elements_of);
+    operation.f.name() == name
+        || operation.f == Function::Txn
+            && steps.any(|step| matches!(elements_of(step), [Value::Text(f), ..] if **f == *name))
 }
 
 fn malformed_result(
@@ -137,9 +141,14 @@ impl Checker<'_> {
             }),
             Claim::Isolation(level) => {
                 let found = self.check_level(level, false);
-                let phantom = write_skew(&found)
+                let phantom = found
+                    .counterexample(AnomalyKind::G2Item)
                     .filter(|_| forbids_phantoms(level))
-                    .and_then(|_| write_skew(&self.check_level(level, true)).cloned());
+                    .and_then(|_| {
+                        self.check_level(level, true)
+                            .counterexample(AnomalyKind::G2Item)
+                            .cloned()
+                    });
                 match phantom {
                     Some(phantom) => with_phantom(found, phantom, level),
                     None => found,
@@ -150,43 +159,21 @@ impl Checker<'_> {
 
     fn check_level(&self, level: IsolationLevel, only_absences: bool) -> Classified {
         let expanded = Expanded::transactions(self.history, self.accesses, level, only_absences);
-        let mut found = TransactionModel::RwRegister.classify(&expanded.history, level, &self.options.budget);
         // Another level would need another expansion.
-        if let Some(end) = [" Strongest level", " What still holds"]
-            .iter()
-            .find_map(|start| found.sentence.find(start))
-        {
-            found.sentence.truncate(end);
-        }
+        let found = match Transactions::of(&expanded.history) {
+            Ok(transactions) => analyse_for(&transactions, level, &self.options.budget).classify_alone(level),
+            Err(problem) => undecided(self.history, SCAN, problem),
+        };
         expanded.restore(found, self.history, self.accesses)
     }
-}
-
-/// A finding has one counterexample for each of its anomalies.
-fn write_skew(found: &Classified) -> Option<&Witness> {
-    found.witnesses.get(
-        found
-            .anomalies()
-            .iter()
-            .position(|one| one.kind == AnomalyKind::G2Item)?,
-    )
 }
 
 /// Leads with a write skew that rests only on keys that scans did not find.
 fn with_phantom(mut found: Classified, mut phantom: Witness, level: IsolationLevel) -> Classified {
     phantom.story.splice(..1, ["A phantom (G2):".to_owned()]);
-    let all = found
-        .anomalies()
-        .into_iter()
-        .map(|one| one.kind)
-        .zip(std::mem::take(&mut found.witnesses));
-    let kinds: Vec<_>;
-    (kinds, found.witnesses) = [(AnomalyKind::G2, phantom)]
-        .into_iter()
-        .chain(all.filter(|(kind, _)| *kind != AnomalyKind::G2Item))
-        .unzip();
+    found.replace_counterexample(AnomalyKind::G2Item, AnomalyKind::G2, phantom);
     found.sentence = format!(
         "Not {level}: a phantom (G2), in which scans missed keys that concurrent transactions wrote."
     );
-    Classified::new(found.finding, kinds)
+    found
 }

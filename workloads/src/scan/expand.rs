@@ -180,7 +180,7 @@ impl Expanded {
     }
 }
 
-fn step(f: &str, key: &Value, value: &Value) -> Value {
+pub(super) fn step(f: &str, key: &Value, value: &Value) -> Value {
     vec![f.into(), key.clone(), value.clone()].into()
 }
 
@@ -225,6 +225,10 @@ impl<'a> Steps<'a> {
                 }
                 Known::MaybeDeleted => !is_absent,
                 Known::Written | Known::Present => true,
+                known @ Known::Absent if !is_absent => {
+                    *known = Known::Present;
+                    true
+                }
                 Known::Absent => !is_gap || self.forbids_phantoms,
             };
         if counts && (is_gap || !self.only_absences) {

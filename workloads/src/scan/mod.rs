@@ -7,17 +7,19 @@
 
 mod access;
 mod check;
+mod durable;
 mod expand;
 #[cfg(test)]
 mod tests;
 mod undeclared;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use perjury_checker::anomaly::Classified;
-use perjury_checker::history::access::{elements_of, is_ok};
-use perjury_checker::transactions::IsolationLevel;
-use perjury_checker::{Function, History, Key, Value};
+use perjury_checker::history::access::is_ok;
+use perjury_checker::transactions::{IsolationLevel, Order};
+use perjury_checker::{Function, History, Key, Operation, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::Deserialize;
@@ -74,6 +76,9 @@ pub struct ScanWorkload {
     /// The keys that were written, in groups that do so only once.
     written: BTreeSet<Key>,
     reads_all_keys: bool,
+    /// How long the final reads may miss keys, if the level does not forbid that anyway.
+    convergence: Option<Duration>,
+    durable: durable::DurableKeys,
     updates: Updates,
 }
 
@@ -125,10 +130,6 @@ pub fn may_reuse_deleted_keys(level: IsolationLevel) -> bool {
     expand::implies(level, "serializable")
 }
 
-fn range_step(f: &str, range: Value) -> Value {
-    vec![f.into(), range, Value::Nil].into()
-}
-
 impl ScanWorkload {
     /// With [`Claim::Isolation`], its operations are transactions, which may have these `steps`.
     pub fn new(
@@ -137,15 +138,20 @@ impl ScanWorkload {
         steps: BTreeSet<TxnStep>,
         options: &Options,
     ) -> Self {
+        let convergence = options
+            .convergence
+            .filter(|_| matches!(claim, Claim::Isolation(level) if level.order() != Order::Realtime));
         ScanWorkload {
             claim,
             supports,
+            convergence,
+            durable: Default::default(),
             steps,
             groups: options.keys.unwrap_or(GROUPS).max(1),
             calls: 0,
             written: BTreeSet::new(),
             values: ValueGenerator::new(None),
-            reads_all_keys: options.reads_all_keys,
+            reads_all_keys: options.reads_all_keys || convergence.is_some(),
             updates: match claim {
                 Claim::Isolation(_) => Updates::default(),
                 _ => Updates::named(["write", "delete", DELETE_RANGE].into_iter()),
@@ -189,14 +195,14 @@ impl ScanWorkload {
         let has = |step| self.steps.contains(&step) && (may_reuse || writes_once);
         let mut steps = Vec::from_iter(
             rng.random_bool(0.7)
-                .then(|| range_step(SCAN, self.query(group, rng))),
+                .then(|| expand::step(SCAN, &self.query(group, rng), &Value::Nil)),
         );
         for _ in 0..rng.random_range(usize::from(steps.is_empty())..=2) {
             let key = group.key(rng.random_range(0..KEYS_PER_GROUP));
             match rng.random_range(0..20) {
                 0 if has(TxnStep::DeleteRange) => {
                     let range = group.range(self.bounds(rng), None, false);
-                    steps.extend([SCAN, DELETE_RANGE].map(|f| range_step(f, range.clone())));
+                    steps.extend([SCAN, DELETE_RANGE].map(|f| expand::step(f, &range, &Value::Nil)));
                 }
                 1..5 if has(TxnStep::Delete) => {
                     steps.extend(["r", "delete"].map(|f| step(f, &key, Value::Nil)))
@@ -209,7 +215,7 @@ impl ScanWorkload {
         }
         steps.extend(
             rng.random_bool(0.2)
-                .then(|| range_step(SCAN, self.query(group, rng))),
+                .then(|| expand::step(SCAN, &self.query(group, rng), &Value::Nil)),
         );
         transaction_call(steps)
     }
@@ -264,7 +270,7 @@ impl Workload for ScanWorkload {
                 let reads = (0..KEYS_PER_GROUP).map(|index| step("r", &group.key(index), Value::Nil));
                 transaction_call(
                     reads
-                        .chain([range_step(SCAN, group.range(WHOLE, None, false))])
+                        .chain([expand::step(SCAN, &group.range(WHOLE, None, false), &Value::Nil)])
                         .collect(),
                 )
             }
@@ -278,7 +284,21 @@ impl Workload for ScanWorkload {
     }
 
     fn check(&self, history: &History, options: &perjury_checker::Options) -> Vec<Classified> {
-        vec![check(history, self.claim, options)]
+        let mut findings = vec![check(history, self.claim, options)];
+        if let (Claim::Isolation(level), Some(convergence)) = (self.claim, self.convergence) {
+            findings.extend(durable::check(history, level, convergence));
+        }
+        findings
+    }
+
+    fn on_completed(&mut self, operation: &Operation) {
+        if self.convergence.is_some() {
+            self.durable.note(operation);
+        }
+    }
+
+    fn lag_of(&self, read: &Operation) -> u64 {
+        self.durable.missed_by(read)
     }
 
     fn minimum_coverage(&self) -> MinimumCoverage {
@@ -289,24 +309,27 @@ impl Workload for ScanWorkload {
     }
 
     fn coverage_gap(&self, history: &History) -> Option<Gap> {
-        ["w", "delete", DELETE_RANGE, SCAN].into_iter().find_map(|name| {
-            let word = Value::from(name);
-            let has_step = |steps: &Value| {
-                elements_of(steps)
-                    .iter()
-                    .any(|step| elements_of(step).first() == Some(&word))
-            };
-            let mut invoked = history
-                .operations
-                .iter()
-                .filter(|one| one.f.name() == name || has_step(&one.argument));
-            let count = invoked.clone().count();
-            (count >= 10 && !invoked.any(is_ok)).then(|| {
-                Gap::new(
-                    GapKind::TooFewOperations,
-                    format!("none of {count} operations with `{name}` succeeded"),
-                )
+        ["w", "delete", DELETE_RANGE, SCAN]
+            .into_iter()
+            .find_map(|name| {
+                let mut invoked = history.operations.iter().filter(|one| check::uses(one, name));
+                let count = invoked.clone().count();
+                (count >= 10 && !invoked.any(is_ok)).then(|| {
+                    Gap::new(
+                        GapKind::TooFewOperations,
+                        format!("none of {count} operations with `{name}` succeeded"),
+                    )
+                })
             })
-        })
+            .or_else(|| {
+                let mut accesses = history
+                    .operations
+                    .iter()
+                    .filter_map(access::accesses_of)
+                    .flatten();
+                let has_key = accesses
+                    .any(|one| matches!(one, access::Access::Scan(_, entries) if !entries.is_empty()));
+                (!has_key).then(|| Gap::new(GapKind::TooFewOperations, "no scan returned a key".to_owned()))
+            })
     }
 }

@@ -295,7 +295,16 @@ fn each_level_forbids_its_own_anomalies() {
         [["r", 1, 1], ["w", 1, 2]]
     ]);
     let undeleted = json!([[["w", 1, 1]], [["delete", 1], ["scan", [0, 9], [[1, 1]]]]]);
+    let vanishing = json!([
+        [["w", 1, 1]],
+        [
+            ["scan", [0, 9], []],
+            ["scan", [0, 9], [[1, 1]]],
+            ["scan", [0, 9], []]
+        ]
+    ]);
     for (history, forbidden, allowed) in [
+        (&vanishing, "repeatable-read", "read-committed"),
         (&undeleted, "snapshot-isolation", "read-committed"),
         (&phantom, "serializable", "repeatable-read"),
         (&phantom, "strict-serializable", "snapshot-isolation"),
@@ -318,6 +327,12 @@ fn a_result_has_to_fit_its_range() {
     for (range, result, declared, undeclared) in [
         (json!(["a", null]), json!(["a", "b"]), Valid, Valid),
         (json!("z"), json!(["b"]), Invalid, Invalid),
+        (
+            json!("z"),
+            json!([["a", 1], ["b", 2], ["c", null]]),
+            Invalid,
+            Invalid,
+        ),
         (json!("z"), json!(["a", "b", "c"]), Invalid, Invalid),
         (json!("z"), json!(["a", "a", "b"]), Invalid, Invalid),
         (json!("z"), json!(["b", "a"]), Invalid, Unknown),
@@ -342,4 +357,14 @@ fn a_result_has_to_fit_its_range() {
             "{range} {result}"
         );
     }
+}
+
+#[test]
+fn empty_scans_cover_nothing() {
+    let workload =
+        super::ScanWorkload::new(level("read-committed"), [].into(), [].into(), &Default::default());
+    let has_gap = |result| {
+        crate::Workload::coverage_gap(&workload, &history_of(&json!([[["scan", [0, 9], result]]]))).is_some()
+    };
+    assert_eq!([json!([]), json!([[1, 1]])].map(has_gap), [true, false]);
 }

@@ -99,20 +99,34 @@ impl<'h> Replay<'h> {
 }
 
 impl Failure<'_> {
+    /// Without the pings that only waited for the system.
+    fn steps(&self) -> impl Iterator<Item = (&Step, &&Operation)> {
+        let mut last = Action::Create;
+        self.table
+            .steps
+            .iter()
+            .zip(&self.operations)
+            .filter(move |(step, _)| {
+                !matches!(
+                    (std::mem::replace(&mut last, step.f), step.f),
+                    (Action::Ping | Action::Restart, Action::Ping)
+                )
+            })
+    }
+
     fn sentence(&self) -> String {
         format!(
             "{}.",
             capitalize(&format!(
                 "in step {}, {}",
-                self.operations.len(),
+                self.steps().count(),
                 self.violation.what
             ))
         )
     }
 
     fn witness(&self) -> Witness {
-        let steps = self.table.steps.iter().zip(&self.operations);
-        let lines = steps.map(|(step, operation)| {
+        let lines = self.steps().map(|(step, operation)| {
             SCRIPT_INDENT.to_owned() + &script::line(step, operation, self.table.is_sql())
         });
         let last = &self.operations[self.operations.len().saturating_sub(MAX_WITNESS_OPERATIONS)..];

@@ -19,6 +19,7 @@ pub enum Feature {
     Descending,
     Indexes,
     Reopen,
+    Restart,
 }
 
 /// The `[table]` of a system file, with its settings filled in.
@@ -52,6 +53,7 @@ impl Config {
             Action::Fetch if step.start.is_some() => self.has(Feature::Seek),
             Action::Open | Action::Fetch => self.has(Feature::Cursors),
             Action::Reopen => self.has(Feature::Reopen),
+            Action::Restart => self.has(Feature::Restart),
             Action::Count => self.is_sql,
             Action::Maintain => step.text.is_some(),
             _ => true,

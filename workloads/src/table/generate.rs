@@ -71,11 +71,14 @@ pub(super) fn body(config: &Config, keys: Option<usize>, last_value: i64, rng: &
     let keys = keys.map_or_else(|| pick(&[6, 30, 30, 300], rng), |keys| keys.max(1) as i64);
     // Reopening takes as long as many other steps.
     let share = |f| if f == Action::Reopen { 0.3 } else { 0.8 };
-    let actions = Vec::from_iter(
+    let mut actions = Vec::from_iter(
         ACTIONS
             .into_iter()
             .filter(|(f, _, always)| *always || rng.random_bool(share(*f))),
     );
+    if config.has(Feature::Restart) && rng.random_bool(0.15) {
+        actions.push((Action::Restart, 1, false));
+    }
     let sessions = rng.random_range(1..=4);
     let steps = (last_value + 1..).map(|value| {
         let (f, ..) = *actions

@@ -40,7 +40,7 @@ pub const MAX_KEYS: usize = 20_000;
 
 /// Earlier tables stay, so that a later fault or compaction can damage them.
 const LIVE_TABLES: usize = 4;
-/// After this many errors in a row, the program waits for the system.
+/// One error is usually a conflict. After this many in a row, the program waits for the system.
 const MAX_ERRORS: usize = 3;
 /// A kind of step that was sent this often has to succeed once.
 const MIN_ATTEMPTS: usize = 8;
@@ -63,6 +63,7 @@ pub struct TableWorkload {
     has_begun: bool,
     finished_programs: usize,
     errors: usize,
+    is_restart_due: bool,
     shrinker: Option<Shrinker>,
     shrunk: BTreeSet<AnomalyKind>,
     /// By kind of step: the number of errors and the last one, or `None` after a success.
@@ -88,6 +89,7 @@ impl TableWorkload {
             has_begun: false,
             finished_programs: 0,
             errors: 0,
+            is_restart_due: false,
             shrinker: None,
             shrunk: BTreeSet::new(),
             obstacles: BTreeMap::new(),
@@ -200,12 +202,20 @@ impl Steps for TableWorkload {
                 Some(generate::body(&self.config, self.keys, values.max().unwrap_or(0), rng).into());
             self.shrinker = None;
         }
-        if self.errors >= MAX_ERRORS {
+        if self.is_waiting() {
             return self.closing_step();
         }
         self.continue_program()
             .or_else(|| self.chores.pop_front())
             .unwrap_or_else(|| self.begin_program(rng))
+    }
+
+    fn is_waiting(&self) -> bool {
+        self.errors >= MAX_ERRORS
+    }
+
+    fn take_restart(&mut self) -> bool {
+        std::mem::take(&mut self.is_restart_due)
     }
 
     fn may_move(&self, call: &Call) -> bool {
@@ -249,6 +259,9 @@ impl Workload for TableWorkload {
             return;
         };
         self.count_outcome(&step, operation);
+        if step.f == Action::Restart {
+            (self.is_restart_due, self.errors) = (true, MAX_ERRORS);
+        }
         // A table that cannot be read may be lost. It stays until the final reads.
         if step.f == Action::Select && !is_ok(operation) {
             self.chores.retain(|call| call.key != *key);

@@ -144,7 +144,7 @@ impl Table {
     pub fn adapt(&self, mut step: Step) -> Option<Step> {
         match step.f {
             Action::Begin => {}
-            Action::Maintain | Action::Reopen => step.txn = None,
+            Action::Maintain | Action::Reopen | Action::Restart => step.txn = None,
             Action::Fetch => {
                 let cursor = self.cursors.get(&step.cursor?)?;
                 step.txn = cursor.txn;

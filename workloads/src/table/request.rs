@@ -90,7 +90,7 @@ impl Step {
             Action::Remove => format!("DELETE FROM {table}{filter}"),
             Action::Select | Action::Open => format!("SELECT k, g, v FROM {table}{filter}{}", self.order()),
             Action::Count => format!("SELECT count(*) FROM {table}{filter}"),
-            Action::Ping => "SELECT 1".to_owned(),
+            Action::Ping | Action::Restart => "SELECT 1".to_owned(),
             Action::Fetch | Action::Reopen => return None,
         })
     }
@@ -99,7 +99,7 @@ impl Step {
     pub(super) fn on_keys(&self, table: &str) -> Json {
         let key = |key: i64| format!("{table}/{key:05}");
         let mut request = match self.f {
-            Action::Ping => json!({ "f": "get", "key": key(0) }),
+            Action::Ping | Action::Restart => json!({ "f": "get", "key": key(0) }),
             Action::Select if self.key.is_some() => json!({ "f": "get", "key": self.key.map(key) }),
             // `create` makes sure that no earlier run has left keys there.
             Action::Create | Action::Select | Action::Open => {
@@ -166,9 +166,13 @@ impl Step {
             )
         };
         let cell = |cell: &Json| {
-            cell.as_i64()
-                .or_else(|| cell.as_str()?.parse().ok())
-                .map_or_else(|| cell.to_string().as_str().into(), Value::Int)
+            cell.as_f64()
+                .or_else(|| cell.as_str()?.trim().parse().ok())
+                .filter(|number| number.fract() == 0.0)
+                .map_or_else(
+                    || cell.to_string().as_str().into(),
+                    |whole| Value::Int(cell.as_i64().unwrap_or(whole as i64)),
+                )
         };
         let rows = |width: usize, convert: &dyn Fn(&[Json]) -> Option<Value>| {
             let rows = response

@@ -7,6 +7,7 @@ use serde_json::json;
 use super::step::{Action, Step, cursor_name, txn_name};
 
 const TABLE: &str = "t";
+const RESTART: &str = "Kill all processes with SIGKILL, and start them again.";
 
 fn statement(step: &Step) -> String {
     let cursor = step.cursor.map(cursor_name).unwrap_or_default();
@@ -18,6 +19,7 @@ fn statement(step: &Step) -> String {
             step.txn.map_or("BEGIN; ", |_| "")
         ),
         (Action::Fetch, _) => fetch,
+        (Action::Restart, _) => format!("-- {RESTART}"),
         (_, Some(statement)) => statement.replace(&padding, &format!("repeat('x', {})", step.padding)) + ";",
         (_, None) => "-- Close the database, and open it again.".to_owned(),
     }
@@ -57,6 +59,7 @@ fn call(step: &Step) -> String {
     match step.f {
         Action::Create if step.padding > 0 => format!("# Each value ends with {} more bytes.", step.padding),
         Action::Create => "# A value is \"group,version,\".".to_owned(),
+        Action::Restart => format!("# {RESTART}"),
         Action::Begin => format!("{source} = db.begin()"),
         Action::Open => format!("{cursor} = {source}.open({arguments})"),
         Action::Fetch => format!("{cursor}.fetch({arguments})"),

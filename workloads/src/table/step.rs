@@ -37,6 +37,8 @@ pub(super) enum Action {
     Fetch,
     Maintain,
     Reopen,
+    /// A ping, after which all nodes are killed and started again.
+    Restart,
     #[default]
     Ping,
 }
@@ -119,6 +121,11 @@ impl Step {
         Step { f, ..Step::default() }
     }
 
+    /// Whether it kills the nodes.
+    pub fn is_restart(&self) -> bool {
+        self.f == Action::Restart
+    }
+
     /// Its fields that are set.
     pub fn fields(&self) -> Map<String, Json> {
         let unset = json!(Step::default());
@@ -182,10 +189,19 @@ impl Step {
 /// If it is malformed.
 pub fn parse_program(json: &Json) -> Result<Vec<Step>, String> {
     let steps: Vec<Step> = serde_json::from_value(json.clone()).map_err(|error| error.to_string())?;
+    if steps.is_empty() {
+        return Err("it has no steps".to_owned());
+    }
     for (index, step) in steps.iter().enumerate() {
         let problem = match step.f {
             f if (f == Action::Create) != (index == 0) => "`create` must be the first step, and only that",
             Action::Drop | Action::Ping => "`f` is missing, or names no step of a program",
+            Action::Begin | Action::Commit | Action::Rollback | Action::Savepoint | Action::Undo
+                if step.txn.is_none() =>
+            {
+                "`txn` is missing"
+            }
+            Action::Open | Action::Fetch if step.cursor.is_none() => "`cursor` is missing",
             _ if !step.is_in_range() => "a key is not between 0 and 99,998",
             _ => continue,
         };

@@ -361,3 +361,18 @@ fn an_unreadable_table_gets_a_final_read() {
         "{keys:?}"
     );
 }
+
+#[test]
+fn a_whole_number_may_be_spelled_as_a_fraction() {
+    let row = |cell: Json| Step::new(Action::Count).result("t", true, &json!([[cell]]));
+    for same in [json!(5.0), json!("5.00"), json!(" 5")] {
+        assert_eq!(row(same), row(json!(5)));
+    }
+    assert_ne!(row(json!(5.5)), row(json!(5)));
+}
+
+#[test]
+fn a_program_needs_steps_that_can_run() {
+    assert!(parse_program(&json!([{"f": "create"}, {"f": "begin"}])).is_err());
+    assert!(parse_program(&json!([])).is_err());
+}

@@ -430,7 +430,7 @@ impl TemplateClient<'_> {
             return rules.interpret(exchange).outcome;
         };
         // The steps of a table have responses of many forms, which say nothing about each other.
-        if request.f == table::NAME && self.system_file.table.is_some() {
+        if self.system_file.is_table(&request.f) {
             log.details = Some(Details {
                 is_denied: reply.kind == StatusKind::Denied,
                 ..Details::default()

@@ -244,6 +244,18 @@ mod tests {
     }
 
     #[test]
+    fn a_scan_reads_its_entries() {
+        let text = HISTORY.replace(r#"["r","k1",[2]]"#, r#"["scan",["k","l"],[["k1",2]]]"#);
+        let history = perjury_checker::formats::read(text.as_bytes(), None)
+            .unwrap()
+            .history;
+        assert_eq!(
+            Vec::from_iter(reads(&history.operations[1])),
+            [("k1", &Value::Int(2))]
+        );
+    }
+
+    #[test]
     fn a_value_is_later_if_the_restart_lacks_its_write() {
         let recording = perjury_checker::formats::read(HISTORY.as_bytes(), None)
             .unwrap()

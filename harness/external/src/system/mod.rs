@@ -343,6 +343,7 @@ impl Environment for ExternalSystem {
             least_recovery_limit_ms: start_timeout_ms(&system_file).max(lease_ms),
             file: Some(targets::for_planning(&system_file, spec, record.nodes)?),
             drift_limit_ppm: None,
+            least_recording: system_file.least_recording(),
         })
     }
 
@@ -592,7 +593,7 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
         // A single client that waits for a lock or a node would look like an outage.
         max_outage_ms: system_file
             .max_outage
-            .filter(|_| !declared::is_table(system_file, &record.workload))
+            .filter(|_| !system_file.is_table(&record.workload))
             .map(|limit| limit.as_millis() as u64),
         has_prefix_durability: system_file.has_prefix_durability,
         losses: durability::permitted_loss(system_file),

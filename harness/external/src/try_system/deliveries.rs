@@ -1,5 +1,6 @@
 //! The part of `perjury try` that checks equivalent requests, padded values and rollbacks.
 
+use perjury_workloads::scan::{DELETE_RANGE, SCAN};
 use perjury_workloads::{LoadOption, operations};
 use serde_json::json;
 
@@ -24,7 +25,9 @@ impl Trial<'_, '_> {
                 && !self.is_own(f)
             {
                 alternatives = alternatives.max(request.alternatives.len());
-            } else if !request.alternatives.is_empty() {
+            } else if !request.alternatives.is_empty()
+                && (file.scan.is_none() || ![SCAN, DELETE_RANGE].contains(&f.as_str()))
+            {
                 self.report
                     .skip(&format!("the requests of `{f}` after the first"))?;
             }

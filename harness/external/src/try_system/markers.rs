@@ -25,6 +25,8 @@ pub(super) enum Marker<'a> {
         read: &'a str,
     },
     Counter,
+    /// A row of the workload `table`.
+    Row,
     /// A transaction with this kind of step.
     Transaction(&'static str),
     /// An operation whose effect cannot be read back.
@@ -37,6 +39,7 @@ impl<'a> Marker<'a> {
         match self {
             Marker::Value { write: f, .. } | Marker::Opaque(f) => f,
             Marker::Counter => "increment",
+            Marker::Row => perjury_workloads::table::NAME,
             Marker::Transaction(_) => "txn",
         }
     }
@@ -76,6 +79,10 @@ impl<'a> Trial<'a, '_> {
     ) -> Result<(u64, Answer)> {
         let id = FIRST_MARKER + self.cluster.queries_sent();
         let (key, value) = match marker {
+            Marker::Row => {
+                let insert = json!({"f": "insert", "rows": [[id, 0, 1]]});
+                return Ok((id, self.send_single_step(insert, node, limit)?));
+            }
             Marker::Transaction(step) => (String::new(), json!([[step, key_of(id), id]])),
             Marker::Value { write: LOG_TXN, .. } => (String::new(), json!([["send", key_of(id), id]])),
             Marker::Counter => (key_of(id), json!(1)),
@@ -110,6 +117,14 @@ impl<'a> Trial<'a, '_> {
     ) -> Result<Option<bool>> {
         let (f, key, value) = match marker {
             Marker::Opaque(_) => return Ok(None),
+            Marker::Row => {
+                return Ok(
+                    match self.send_single_step(json!({"f": "select", "key": id}), node, limit)? {
+                        Answer::Ok(rows) => Some(contains(&rows, id)),
+                        _ => None,
+                    },
+                );
+            }
             Marker::Value { read: "dequeue", .. } => return self.dequeue_marker(id, node, limit),
             Marker::Value { read: "poll", .. } => ("poll", key_of(id), json!(0)),
             Marker::Value { read, .. } => (read, key_of(id), Json::Null),

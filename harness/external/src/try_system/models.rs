@@ -41,6 +41,10 @@ fn operation_of(id: usize, call: Call, answer: &Answer, model: &Model) -> Operat
         }
         Answer::Unknown(why) => completion.error = Some(why.as_str().into()),
     }
+    operation_with(id, call, completion)
+}
+
+pub(super) fn operation_with(id: usize, call: Call, completion: Completion) -> Operation {
     Operation {
         id,
         process: 0,

@@ -1,10 +1,15 @@
 //! The part of `perjury try` that runs a short program for each claim of `[table]`.
 
-use perjury_checker::{Completion, History, Moment, Operation, Options, Outcome, Verdict};
+use std::time::Duration;
+
+use perjury_checker::{Completion, History, Operation, Options, Outcome, Verdict};
+use perjury_nemesis::Node;
 use perjury_workloads::table::{NAME, Step, TableWorkload, parse_program};
 use perjury_workloads::{Call, Steps, Workload};
 use serde_json::{Value as Json, json};
 
+use super::markers::Marker;
+use super::models::operation_with;
 use super::{Answer, Result, Trial};
 
 /// What each program shows, its steps on a table with the keys 1, 2 and 3, and the likely cause if it fails.
@@ -126,6 +131,7 @@ impl Trial<'_, '_> {
             }
             self.send_table_step(workload.closing_step(), number, 0)?;
         }
+        self.offer_marker(Marker::Row);
         Ok(())
     }
 
@@ -163,15 +169,23 @@ impl Trial<'_, '_> {
                     .map(|()| None)?);
             }
         };
-        Ok(Some(Operation {
-            id,
-            process: 0,
-            f: call.f,
-            key: Some(call.key),
-            argument: call.value,
-            node: None,
-            invoked: Moment { index: 0, time: 0 },
-            completion,
-        }))
+        Ok(Some(operation_with(id, call, completion)))
+    }
+
+    /// Sends one step on the first program's table, and returns its rows.
+    pub(super) fn send_single_step(&mut self, step: Json, node: Node, limit: Duration) -> Result<Answer> {
+        let step: Step = serde_json::from_value(step).expect("the step is well-formed");
+        let (table, is_sql) = (
+            "try0",
+            self.system_file.table.as_ref().is_some_and(|table| table.is_sql),
+        );
+        let arguments = [step.request(table, is_sql), Json::Null, Json::Null];
+        Ok(match self.send(node, NAME, table, arguments, limit)? {
+            Answer::Ok(response) => step.result(table, is_sql, &response).map_or_else(
+                |form| Answer::Unknown(format!("expected {form}")),
+                |rows| Answer::Ok(json!(rows)),
+            ),
+            other => other,
+        })
     }
 }

@@ -47,13 +47,33 @@ impl Sample {
 impl Trial<'_, '_> {
     pub(super) fn try_scans(&mut self) -> Result<()> {
         let file = self.system_file;
+        let requests = [SCAN, DELETE_RANGE, "txn"]
+            .into_iter()
+            .filter_map(|f| file.clients.operations.get(f));
+        for variant in 0..=requests.map(|one| one.alternatives.len()).max().unwrap_or(0) {
+            self.delivery.variant = variant;
+            self.try_ranges()?;
+        }
+        self.delivery.variant = 0;
+        Ok(())
+    }
+
+    fn try_ranges(&mut self) -> Result<()> {
+        let file = self.system_file;
         let Some(scan) = &file.scan else { return Ok(()) };
         self.tried.extend([SCAN, DELETE_RANGE].map(str::to_owned));
         let (has, has_step) = (
             |feature| scan.supports.contains(&feature),
             |step| file.clients.txn_steps.contains(&step),
         );
-        for (number, workload) in [(1, SCAN), (4, TXN_SCAN)] {
+        let variant = self.delivery.variant;
+        if variant > 0 {
+            self.report.line(&format!(
+                "the same scans with request {} of each operation that has several",
+                variant + 1
+            ))?;
+        }
+        for (number, workload) in [(6 * variant + 1, SCAN), (6 * variant + 4, TXN_SCAN)] {
             if workload == SCAN && !self.has_operation(SCAN) || !serves_workload(file, workload) {
                 continue;
             }

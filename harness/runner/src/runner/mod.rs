@@ -96,6 +96,8 @@ pub struct Runner {
     call_log: Option<CallLog>,
     /// Only for a resumed run.
     restart: Option<Restart>,
+    /// The fault of a restart that is a step of the workload.
+    step_kill: Option<u32>,
     leadership: Leadership,
 }
 
@@ -167,6 +169,7 @@ impl Runner {
                 ..CallLog::default()
             }),
             restart: None,
+            step_kill: None,
             leadership: Leadership::default(),
             options,
         })

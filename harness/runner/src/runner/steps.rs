@@ -1,7 +1,6 @@
 //! Drives a workload with [`Steps`](perjury_workloads::Steps), of which one is in flight at a time.
 
-use perjury_checker::history::access::is_ok;
-use perjury_nemesis::Node;
+use perjury_nemesis::{Crash, Fault, Node, Target};
 use perjury_workloads::Call;
 
 use super::Runner;
@@ -10,27 +9,34 @@ use crate::options::MS;
 use crate::step::Action;
 use crate::timers::Timer;
 
-/// One error is usually a conflict. After this many in a row, the next step waits, and goes to another node.
-const ERRORS: usize = 3;
 const ERROR_PAUSE_NS: u64 = 100 * MS;
 
 impl Runner {
-    fn keeps_failing(&self) -> bool {
-        let last = self.recorder.history().operations.last_chunk::<ERRORS>();
-        last.is_some_and(|last| !last.iter().any(is_ok))
+    /// Advances the restart that a step asked for. Returns whether it is still under way.
+    fn restart_nodes(&mut self, out: &mut Vec<Action>) -> bool {
+        if self.workload.steps().is_some_and(|steps| steps.take_restart()) {
+            let kill = Fault::Kill {
+                target: Target::Nodes((1..=self.options.nodes).map(Node).collect()),
+                crash: Crash::Kill,
+            };
+            self.step_kill =
+                Some(self.with_faults(out, |faults, out| faults.inject_unplanned(&kill, None, out)));
+        }
+        if self.step_kill.is_some_and(|id| !self.faults.is_injecting(id))
+            && self.with_faults(out, |faults, out| faults.heal_all(out))
+        {
+            self.step_kill = None;
+        }
+        self.step_kill.is_some()
     }
 
     /// Sends the next step, unless it has to wait. Returns whether it did.
     pub(crate) fn take_next_step(&mut self, out: &mut Vec<Action>) -> bool {
-        if self.clients.busy() > 0 {
+        if self.clients.busy() > 0 || self.restart_nodes(out) {
             return false;
         }
-        let last = self
-            .recorder
-            .history()
-            .operations
-            .last()
-            .filter(|_| self.keeps_failing());
+        let is_waiting = self.workload.steps().is_some_and(|steps| steps.is_waiting());
+        let last = self.recorder.history().operations.last().filter(|_| is_waiting);
         if let Some(due_ns) = last
             .map(|last| last.invoked.time + ERROR_PAUSE_NS)
             .filter(|due_ns| self.now_ns < *due_ns)
@@ -70,7 +76,11 @@ impl Runner {
         let mut node = last
             .and_then(|last| last.node.as_ref()?.parse().ok())
             .unwrap_or(Node(1));
-        if self.keeps_failing() || self.workload.steps().is_some_and(|steps| steps.may_move(&call)) {
+        if self
+            .workload
+            .steps()
+            .is_some_and(|steps| steps.is_waiting() || steps.may_move(&call))
+        {
             node = Node(node.0 % self.options.nodes + 1);
         }
         self.clients.idle.retain(|client| *client != 0);

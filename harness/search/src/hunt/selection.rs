@@ -98,7 +98,7 @@ impl<'a> Selection<'a> {
         self.contended.truncate(file.models.len().max(1));
         // Most bugs in ranges need no fault either.
         let has_ranges = |name: &&String| {
-            choices.is_free && (choices.is_table(name) || *name == TXN_SCAN && file.scan.is_some())
+            choices.is_free && (file.is_table(name) || *name == TXN_SCAN && file.scan.is_some())
         };
         self.contended.retain(|name| !has_ranges(name));
         self.contended.extend(choices.workloads.iter().filter(has_ranges));
@@ -279,7 +279,7 @@ impl<'a> Selection<'a> {
             Part::Workload(name) => {
                 let is_cumulative =
                     CUMULATIVE_WORKLOADS.contains(&name) || self.choices.system_file.model(name).is_some();
-                let share = if is_cumulative || self.choices.is_table(name) {
+                let share = if is_cumulative || self.choices.system_file.is_table(name) {
                     CUMULATIVE_SHARE
                 } else {
                     1.0

@@ -2,7 +2,7 @@
 
 use perjury_nemesis::Plan;
 use perjury_results::Evidence;
-use perjury_workloads::table::failing_program;
+use perjury_workloads::table::{Step, failing_program};
 
 use super::reduce::Trials;
 use super::{Case, Shrinker};
@@ -10,6 +10,7 @@ use super::{Case, Shrinker};
 /// The lengths of a run that only repeats its program, and of one that has time to shrink it or to wait for a compaction.
 const SHORT_MS: u64 = 2_000;
 const LONG_MS: u64 = 15_000;
+const RESTARTING_MS: u64 = 45_000;
 
 impl Shrinker<'_> {
     /// Returns whether a program fails on a new cluster without faults.
@@ -37,7 +38,11 @@ impl Shrinker<'_> {
         )?;
         Some(Case {
             plan: Plan::default(),
-            time_limit_ms: LONG_MS,
+            time_limit_ms: if program.iter().any(Step::is_restart) {
+                RESTARTING_MS
+            } else {
+                LONG_MS
+            },
             program,
             ..self.best.clone()
         })

@@ -313,10 +313,6 @@ impl Choices {
         choices.with_recordings(&named, nodes)
     }
 
-    pub(super) fn is_table(&self, workload: &str) -> bool {
-        workload == perjury_workloads::table::NAME && self.system_file.table.is_some()
-    }
-
     fn sizes(&self) -> impl Iterator<Item = &Choices> {
         self.smaller.iter().chain([self])
     }

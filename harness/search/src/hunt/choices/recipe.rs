@@ -319,7 +319,11 @@ impl Choices {
             true => self.pace_recording(&mut test, rng),
             false => self.pace(&mut test, recipe.schedule, rng),
         }
-        if recipe.workload.as_ref().is_some_and(|name| self.is_table(name)) {
+        if recipe
+            .workload
+            .as_ref()
+            .is_some_and(|name| self.system_file.is_table(name))
+        {
             // One step at a time overloads nothing, and each program chooses its own number of keys.
             (test.rate, test.keys) = (SATURATED_RATE, self.base.keys);
             if recipe.schedule == Schedule::Contended {

@@ -116,6 +116,7 @@ impl Choices {
             Some(limit) if self.only_crash_states().is_some() => limit,
             limit => limit.unwrap_or(length).min(length),
         };
+        let length = length.max(self.system_file.least_recording());
         // Saturation could look like an outage, and a long run would have a huge journal.
         let is_gentle = self.system_file.max_outage.is_some() || length > CATCH_UP_TIME;
         test.rate = if is_gentle { 200.0 } else { rate };
