@@ -180,7 +180,7 @@ impl Setting {
                     _ => {
                         return Err(format!(
                             "a correct store got the exit code {code:?}:\n{}",
-                            read(folder.path(), OUTPUT)
+                            read(&folder.keep(), OUTPUT)
                         ));
                     }
                 }

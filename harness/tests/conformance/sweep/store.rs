@@ -101,7 +101,8 @@ pub fn main(arguments: &[String]) -> io::Result<()> {
         is_triggered: order.is_some_and(|(_, trigger)| trigger == Trigger::Start(start)),
     };
     let text = String::from_utf8_lossy(&fs::read(data.join("log"))?).into_owned();
-    let records = Vec::from_iter(text.split('\n').filter_map(|line| line.strip_suffix(';')));
+    // A lost page leaves zeros in place of the line break after a synced record.
+    let records = Vec::from_iter(text.split(['\n', '\0']).filter_map(|line| line.strip_suffix(';')));
     for (index, path) in records.iter().enumerate() {
         let may_be_unacknowledged = index + IN_FLIGHT >= records.len();
         state.apply(
