@@ -19,6 +19,8 @@ pub struct SummaryOptions {
     pub colour: bool,
     /// Add checker internals to each property: the method, and the numbers of operations and configurations.
     pub verbose: bool,
+    /// Leave the statistics of a failed run, and the tracebacks that faults caused, to `show`.
+    pub is_brief: bool,
 }
 
 /// Renders the verdict, the counterexample, the coverage, and the command that repeats the run.
@@ -28,7 +30,7 @@ pub fn render_summary(evidence: &Evidence, folder: Option<&RunFolder>, colour: b
         folder,
         SummaryOptions {
             colour,
-            verbose: false,
+            ..SummaryOptions::default()
         },
     )
 }
@@ -44,7 +46,7 @@ pub fn render_summary_with(
     };
     let mut out = String::new();
     // Writing to a string cannot fail.
-    let _ = write_summary(&mut out, evidence, folder, paint, options.verbose);
+    let _ = write_summary(&mut out, evidence, folder, paint, options);
     out
 }
 
@@ -97,13 +99,22 @@ fn write_summary(
     evidence: &Evidence,
     folder: Option<&RunFolder>,
     paint: Styler,
-    verbose: bool,
+    options: SummaryOptions,
 ) -> std::fmt::Result {
     let standing = Badge::of(evidence);
+    let is_short = options.is_brief && standing == Badge::Invalid;
     let word = format!("{} {}", standing.mark(), headline::word(evidence).to_uppercase());
-    let Headline { line, details } = Headline::of(evidence);
+    let Headline { line, details } = Headline::with(evidence, !is_short);
     writeln!(out, "{}  {line}", paint.badge(standing, &word))?;
-    for detail in details.into_iter().chain(causes::describe(evidence)) {
+    let clues = causes::clues(evidence);
+    let faults =
+        causes::describe(evidence).filter(|_| !is_short || clues.is_empty() && evidence.crashes.is_none());
+    for detail in clues
+        .iter()
+        .map(|clue| paint.bold(clue))
+        .chain(details)
+        .chain(faults)
+    {
         writeln!(out, "  {detail}")?;
     }
     if let Some(verdict) = &evidence.verdict {
@@ -121,19 +132,42 @@ fn write_summary(
             }
             write_quoted_log(out, harness_error)?;
         }
-        for finding in &verdict.findings {
+        for finding in verdict
+            .findings
+            .iter()
+            .filter(|one| !is_short || one.verdict != Verdict::Valid)
+        {
             write_finding(
                 out,
                 finding,
                 &evidence.test,
                 headline::is_above(finding, verdict),
                 paint,
-                verbose,
+                SummaryOptions {
+                    is_brief: is_short,
+                    ..options
+                },
             )?;
         }
-        write_system(out, evidence, verdict, paint)?;
-        write_coverage(out, verdict, paint)?;
-        for report in headline::log_reports(verdict) {
+        write_system(out, verdict, paint)?;
+        if !is_short {
+            write_recovery(out, evidence, verdict, paint)?;
+            write_coverage(out, verdict, paint)?;
+        }
+        let is_folded = |report: &String| options.is_brief && headline::is_due_to_faults(evidence, report);
+        if verdict.log_reports.iter().any(is_folded)
+            || is_short && headline::is_first_panic_due_to_faults(evidence)
+        {
+            writeln!(
+                out,
+                "  {} `show` lists tracebacks that the faults explain",
+                paint.dim("logs     ")
+            )?;
+        }
+        for report in headline::log_reports(verdict)
+            .into_iter()
+            .filter(|report| !is_folded(report))
+        {
             writeln!(out, "  {} {report}", paint.bold("warning  "))?;
         }
     }
@@ -145,10 +179,23 @@ fn write_summary(
             words::sanitize(problem, 500)
         )?;
     }
+    for crash in evidence
+        .crashes
+        .iter()
+        .filter(|_| is_short)
+        .flat_map(crash_states::Crashes::describe)
+    {
+        writeln!(out, "  {crash}")?;
+    }
     write_crash_states(out, evidence, paint)?;
-    write_recorded(out, evidence, paint)?;
-    if let Some(folder) = folder {
-        let path = |path: &std::path::Path| words::sanitize(&path.to_string_lossy(), 4_000);
+    if standing != Badge::Valid && !evidence.test.is_recorded() && evidence.agreement.is_none() {
+        writeln!(out, "  {} {}", paint.dim("tested   "), describe_test(evidence))?;
+    }
+    if !is_short {
+        write_recorded(out, evidence, paint)?;
+    }
+    let path = |path: &std::path::Path| words::sanitize(&path.to_string_lossy(), 4_000);
+    if let Some(folder) = folder.filter(|_| !is_short) {
         writeln!(out, "  {} {}", paint.dim("run      "), path(folder.path()))?;
         let data = folder.path().join(crate::NODE_DATA);
         if evidence.crashes.is_some() && data.exists() {
@@ -156,16 +203,16 @@ fn write_summary(
         } else if data.exists() {
             writeln!(out, "  {} {}", paint.dim("data     "), path(&data))?;
         }
-        if folder.report_path().exists() {
-            writeln!(
-                out,
-                "  {} {}",
-                paint.dim("report   "),
-                path(&folder.report_path())
-            )?;
-        }
     }
-    if let Some(verdict) = &evidence.verdict {
+    if let Some(folder) = folder.filter(|folder| folder.report_path().exists()) {
+        writeln!(
+            out,
+            "  {} {}",
+            paint.dim("report   "),
+            path(&folder.report_path())
+        )?;
+    }
+    if let Some(verdict) = evidence.verdict.as_ref().filter(|_| !is_short) {
         let code = verdict.exit_code;
         writeln!(
             out,
@@ -179,6 +226,21 @@ fn write_summary(
         "  {} {}",
         paint.dim("rerun    "),
         paint.bold(&words::sanitize(&evidence.test.command, 4_000))
+    )
+}
+
+fn describe_test(evidence: &Evidence) -> String {
+    format!(
+        "{}{}: {} and {}{}",
+        evidence.test.describe_system(),
+        evidence
+            .test
+            .build()
+            .map(|build| format!(" (build {build})"))
+            .unwrap_or_default(),
+        words::plural(evidence.count_outcomes()[0], "successful operation"),
+        words::plural(evidence.faults_during(0, u64::MAX).count() as u64, "fault"),
+        availability::describe_long_outage(evidence).unwrap_or_default()
     )
 }
 
@@ -266,7 +328,7 @@ fn write_finding(
     test: &TestRecord,
     above: bool,
     paint: Styler,
-    verbose: bool,
+    options: SummaryOptions,
 ) -> std::fmt::Result {
     let sentence = match (above, finding.verdict) {
         (false, _) => format!(": {}", words::sanitize(&finding.sentence, 1_000)),
@@ -280,41 +342,41 @@ fn write_finding(
         paint.verdict(finding.verdict, &word),
         paint.bold(&words::sanitize(&finding.property, 100)),
         match headline::describe_method(finding) {
-            method if verbose && !method.is_empty() => paint.dim(&format!(" [{method}]")),
+            method if options.verbose && !method.is_empty() => paint.dim(&format!(" [{method}]")),
             _ => String::new(),
         },
     )?;
-    if let Some(still) = finding.still() {
+    if options.is_brief && !above {
+        return Ok(());
+    }
+    if let Some(still) = finding.still().filter(|_| !options.is_brief) {
         writeln!(out, "      {}", words::sanitize(&still, 1_000))?;
     }
     if finding.verdict == Verdict::Invalid
         && let Some(witness) = finding.witnesses.first()
     {
-        write_counterexample(
-            out,
-            &counterexample::counterexample_lines(finding, test),
-            witness,
-            paint,
-        )?;
-        if let Some(more) = headline::more_witnesses(finding) {
+        write_counterexample(out, &counterexample::counterexample_lines(finding, test), paint)?;
+        if !options.is_brief {
+            write_orders(out, witness, paint)?;
+        }
+        if let Some(more) = headline::more_witnesses(finding).filter(|_| !options.is_brief) {
             writeln!(out, "      {}", paint.dim(&format!("… {more}")))?;
         }
     }
     Ok(())
 }
 
-fn write_counterexample(
-    out: &mut String,
-    story: &[String],
-    witness: &Witness,
-    paint: Styler,
-) -> std::fmt::Result {
+fn write_counterexample(out: &mut String, story: &[String], paint: Styler) -> std::fmt::Result {
     for sentence in story.iter().take(20) {
         writeln!(out, "      {}", words::sanitize(sentence, 1_000))?;
     }
     if story.len() > 20 {
         writeln!(out, "      {}", paint.dim("… the report has the rest"))?;
     }
+    Ok(())
+}
+
+fn write_orders(out: &mut String, witness: &Witness, paint: Styler) -> std::fmt::Result {
     if let Some(order) = witness
         .orders
         .iter()
@@ -354,12 +416,7 @@ fn write_quoted_log(out: &mut String, message: &str) -> std::fmt::Result {
     words::quoted_lines(message).try_for_each(|line| writeln!(out, "      {line}"))
 }
 
-fn write_system(
-    out: &mut String,
-    evidence: &Evidence,
-    verdict: &VerdictRecord,
-    paint: Styler,
-) -> std::fmt::Result {
+fn write_system(out: &mut String, verdict: &VerdictRecord, paint: Styler) -> std::fmt::Result {
     let quotes_log = verdict
         .system_failures
         .first()
@@ -376,6 +433,15 @@ fn write_system(
             None => writeln!(out, "  {label} {problem}")?,
         }
     }
+    Ok(())
+}
+
+fn write_recovery(
+    out: &mut String,
+    evidence: &Evidence,
+    verdict: &VerdictRecord,
+    paint: Styler,
+) -> std::fmt::Result {
     if let Some((sentence, recovery)) = words::recovery(evidence).zip(verdict.recovery.as_ref()) {
         let limit = words::duration(recovery.limit_ns);
         writeln!(out, "  {} {sentence} (limit {limit})", paint.dim("recovery "))?;

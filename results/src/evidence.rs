@@ -17,6 +17,9 @@ use crate::messages::StoredMessages;
 use crate::record::TestRecord;
 use crate::times::operation_times;
 
+/// A fault takes effect a little before that is recorded.
+pub(crate) const FAULT_MARGIN_NS: u64 = 500_000_000;
+
 /// Everything that was recorded about a run.
 #[derive(Clone, Debug)]
 pub struct Evidence {

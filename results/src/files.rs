@@ -141,3 +141,11 @@ impl Drop for LineWriter {
         let _ = self.flush();
     }
 }
+
+/// Creates a store that Git ignores except for regression files, since the nodes' data may hold credentials. An existing folder may have other files, and stays as it is.
+/// The first write to the store reports any error.
+pub(crate) fn create_store(root: &Path) {
+    if !root.exists() && std::fs::create_dir_all(root).is_ok() {
+        let _ = std::fs::write(root.join(".gitignore"), "*\n!*/\n!regression.json\n");
+    }
+}

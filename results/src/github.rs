@@ -96,7 +96,11 @@ fn write_summary(out: &mut String, evidence: &Evidence) -> std::fmt::Result {
     )?;
     let Headline { line, details } = Headline::of(evidence);
     writeln!(out, "**{}**\n", escape_markdown(&line))?;
-    for detail in details.into_iter().chain(causes::describe(evidence)) {
+    for detail in causes::clues(evidence)
+        .into_iter()
+        .chain(details)
+        .chain(causes::describe(evidence))
+    {
         writeln!(
             out,
             "{}\n",

@@ -8,7 +8,7 @@ use perjury_verdict::{RunOutcome, SystemFailure, VerdictRecord};
 use perjury_workloads::kafka;
 
 use crate::crash_states::Crashes;
-use crate::evidence::Evidence;
+use crate::evidence::{Evidence, FAULT_MARGIN_NS};
 use crate::loss::Loss;
 use crate::witness::{culprit, violation_of};
 use crate::{availability, words};
@@ -92,10 +92,19 @@ pub(crate) struct Headline {
 
 impl Headline {
     pub(crate) fn of(evidence: &Evidence) -> Self {
+        Self::with(evidence, true)
+    }
+
+    /// Without `has_context`, it leaves out the crash, the responding node and a traceback that a fault explains.
+    pub(crate) fn with(evidence: &Evidence, has_context: bool) -> Self {
         let verdict = evidence.verdict.as_ref();
         let invalid = verdict.filter(|verdict| verdict.outcome == RunOutcome::Invalid);
         let violation = invalid.and_then(VerdictRecord::violation);
-        let (line, rest) = split_headline(describe_outcome(evidence), invalid.and_then(name_anomaly));
+        let (line, rest) = match Badge::of(evidence) {
+            // Its end may name an outage.
+            Badge::Valid => (describe_outcome(evidence), None),
+            _ => split_headline(describe_outcome(evidence), invalid.and_then(name_anomaly)),
+        };
         // A harness error stays in one piece, so that it can be searched for. Other texts need not repeat their first clause.
         let is_unknown = verdict.is_some_and(|verdict| verdict.outcome == RunOutcome::Unknown);
         let rest = rest.map(|rest| {
@@ -113,7 +122,9 @@ impl Headline {
         let panic = verdict.and_then(|verdict| verdict.first_panic.as_ref());
         let details = [
             claim,
-            describe_circumstances(evidence),
+            (has_context || evidence.test.sql_isolation().is_some())
+                .then(|| describe_circumstances(evidence))
+                .flatten(),
             verdict
                 .and_then(|verdict| verdict.coverage.no_fresh_keys.as_ref())
                 .map(|why| {
@@ -122,7 +133,9 @@ impl Headline {
                         crate::words::sanitize(why, 300)
                     )
                 }),
-            panic.map(ToString::to_string),
+            panic
+                .map(ToString::to_string)
+                .filter(|_| has_context || !is_first_panic_due_to_faults(evidence)),
         ];
         let mistake = verdict
             .filter(|_| is_unknown)
@@ -132,7 +145,11 @@ impl Headline {
             .lines()
             .skip(1)
             .map(|line| words::sanitize(line, MAX_HEADLINE_CHARS));
-        let crashes = evidence.crashes.iter().flat_map(Crashes::describe);
+        let crashes = evidence
+            .crashes
+            .iter()
+            .filter(|_| has_context)
+            .flat_map(Crashes::describe);
         Headline {
             line,
             details: rest
@@ -292,12 +309,21 @@ fn describe_valid(evidence: &Evidence, verdict: &VerdictRecord) -> String {
     } else {
         format!("; {} took effect", words::plural(took_effect, "fault"))
     };
-    let operations = words::plural(evidence.history.operations.len() as u64, "operation");
+    let (operations, system) = match evidence.test.is_recorded() {
+        true => (
+            words::plural(evidence.history.operations.len() as u64, "operation"),
+            String::new(),
+        ),
+        false => (
+            words::plural(evidence.count_outcomes()[0], "successful operation"),
+            format!(" of {}", evidence.test.describe_system()),
+        ),
+    };
     let images = evidence.crash_search().map_or(String::new(), |search| {
         format!(" and {}", words::plural(search.images, "crash image"))
     });
     let conditions = availability::describe_long_outage(evidence).unwrap_or(conditions);
-    format!("No violations found in {operations}{images}{conditions}.")
+    format!("No violations found in {operations}{images}{system}{conditions}.")
 }
 
 /// The violation of a finding, in the checker's words.
@@ -525,6 +551,26 @@ pub(crate) fn system_problems(verdict: &VerdictRecord) -> Vec<String> {
         ));
     }
     problems
+}
+
+pub(crate) fn is_first_panic_due_to_faults(evidence: &Evidence) -> bool {
+    let panic = evidence
+        .verdict
+        .as_ref()
+        .and_then(|verdict| verdict.first_panic.as_ref());
+    panic.is_some_and(|panic| {
+        is_due_to_faults(evidence, &panic.to_string())
+            && evidence
+                .faults_during(0, panic.at_ns.unwrap_or(0).max(0) as u64 + FAULT_MARGIN_NS)
+                .next()
+                .is_some()
+            && panic.at_ns > Some(0)
+    })
+}
+
+/// Whether a report from a log is a usual reaction to the injected faults.
+pub(crate) fn is_due_to_faults(evidence: &Evidence, report: &str) -> bool {
+    !evidence.faults.is_empty() && perjury_verdict::output::is_reaction_to_fault(report)
 }
 
 /// The panics and sanitizer reports in the logs, a line each, except the one below the headline.

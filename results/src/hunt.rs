@@ -2,6 +2,7 @@
 
 mod crash_states;
 mod folder;
+mod traits;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,6 +20,7 @@ use crate::record::TestRecord;
 pub use crash_states::{HuntCrashStates, shapes_tried};
 pub use folder::HuntFolder;
 pub use perjury_workloads::CrashStateCounts;
+pub use traits::FailureTraits;
 
 /// The version of the kinds of failure. Version 0 has their former kinds, and version 1 calls the lost write of a register a stale read.
 pub const KINDS_VERSION: u32 = 2;
@@ -99,6 +101,10 @@ pub struct RunGroup {
     /// The crash on whose image the first run failed. The same kind under live faults, or after a milder crash, is another group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crash: Option<CrashKind>,
+    /// The circumstances of the first run. The same kind after other faults is another group.
+    pub traits: FailureTraits,
+    /// Whether it is probably the same bug as the previous group in the list.
+    pub is_related: bool,
     /// The first run's seed.
     pub seed: u64,
     /// Its headline.

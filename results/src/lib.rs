@@ -11,6 +11,7 @@ mod agreement;
 mod archive;
 mod availability;
 pub mod bug_report;
+mod build_id;
 mod causes;
 pub mod console;
 mod counterexample;
@@ -50,6 +51,7 @@ mod witness;
 mod words;
 
 pub use agreement::{AgreementRecord, TriedRecord};
+pub use build_id::build_id;
 pub use error::StoreError;
 pub use evidence::Evidence;
 pub use folder::{RunFolder, RunState};

@@ -142,6 +142,9 @@ pub struct SystemFileRecord {
     /// The version that the system reported, if the file says how to ask for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
+    /// A hash of the programs and other files that `start` names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<String>,
     /// The requested network: `namespaces`, `proxies` or `loopback`; `None` to choose one that supports the faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<String>,
@@ -154,6 +157,24 @@ pub struct SystemFileRecord {
 }
 
 impl TestRecord {
+    /// The hash that identifies the tested build of an external system.
+    pub(crate) fn build(&self) -> Option<String> {
+        Some(crate::words::sanitize(
+            self.system_file.as_ref()?.build.as_ref()?,
+            40,
+        ))
+    }
+
+    /// `mykv.toml`, `the bundled raft`.
+    pub(crate) fn describe_system(&self) -> String {
+        let is_bundled = !self.is_external() && self.spec.is_some();
+        format!(
+            "{}{}",
+            if is_bundled { "the bundled " } else { "" },
+            crate::words::sanitize(self.system.rsplit('/').next().unwrap_or_default(), 40)
+        )
+    }
+
     /// The environment of a history that another tool recorded.
     pub const RECORDED: &str = "recorded";
 

@@ -45,6 +45,7 @@ impl RunStore {
     /// If it cannot be created.
     pub fn scratch(&self) -> Result<Scratch, StoreError> {
         static COUNT: AtomicU64 = AtomicU64::new(0);
+        crate::files::create_store(self.root());
         loop {
             let (process, count) = (std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
             let name = format!("{PREFIX}{:x}-{process}-{count}", Timestamp::now().as_nanosecond());

@@ -56,6 +56,7 @@ impl RunStore {
                 "start the test again",
             ));
         }
+        crate::files::create_store(&self.root);
         let run = RunWriter::create(dir, test)?;
         self.point_latest(Some(&relative))?;
         Ok(run)

@@ -248,7 +248,7 @@ fn describe_failure(failure: &SystemFailure) -> impl Iterator<Item = String> {
 }
 
 /// `linearizability: stale read`, `strict-serializable: G-single (realtime)`.
-pub(crate) fn describe(anomaly: &Anomaly) -> String {
+pub fn describe(anomaly: &Anomaly) -> String {
     let property = &anomaly.property;
     match (anomaly.kind.name(), anomaly.signature.as_deref()) {
         (Some(name), Some(signature)) => format!("{property}: {name} ({signature})"),

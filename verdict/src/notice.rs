@@ -101,7 +101,10 @@ impl FaultRecord {
     /// The description with the kind of fault, such as `partition {n1,n2} | {n3,n4,n5}` or `kill n3 (leader)`.
     pub fn in_words(&self) -> String {
         match self.fault {
-            ResolvedFault::Cut { .. } => format!("{} {}", self.kind, self.description),
+            // The description itself is part of the trace hash.
+            ResolvedFault::Cut { .. } => format!("{} {}", self.kind, self.description)
+                .replace(" hears {", " receives from {")
+                .replace(" hear", " receive"),
             // The other descriptions already name the kind.
             _ => self.label(),
         }

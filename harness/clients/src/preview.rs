@@ -5,7 +5,7 @@ use minijinja::{Value, context};
 use serde_json::{Value as Json, json};
 
 use perjury_system_file::padding::SIZE_VARIABLE;
-use perjury_system_file::{ABORT, PAUSE_MS, RequestTemplate, SystemFile};
+use perjury_system_file::{ABORT, PAUSE_MS, Problem, RequestTemplate, SystemFile};
 
 /// The equivalent requests of an operation.
 pub fn requests<'a>(system_file: &'a SystemFile, f: &str) -> impl Iterator<Item = &'a RequestTemplate> {
@@ -34,6 +34,36 @@ pub(super) fn sends_bare_value(system_file: &SystemFile, read: &str) -> bool {
         text.split(&VALUE.to_string())
             .skip(1)
             .any(|rest| !rest.starts_with('_'))
+    })
+}
+
+/// The first request that cannot be rendered, among those of a workload or of all. Only a template whose variables all have a sample counts.
+pub fn find_mistake(system_file: &SystemFile, workload: Option<&str>) -> Option<Problem> {
+    let samples = [
+        (&["read", "members", "delete", "dequeue"][..], json!({})),
+        (
+            &["write", "add", "append", "increment", "enqueue", "send"],
+            json!({"value": 1}),
+        ),
+        (&["cas"], json!({"old": 1, "new": 2})),
+        (&["txn"], json!({"steps": [["r", "k1", null]]})),
+    ];
+    let is_used = |f: &&&str| {
+        workload.is_none_or(|name| system_file.operations_of(name).contains(f))
+            && system_file
+                .own_workloads()
+                .all(|name| !system_file.operations_of(name).contains(f))
+            && system_file.modelled(f).is_none()
+            && system_file.clients.create.is_none()
+    };
+    samples.iter().find_map(|(functions, arguments)| {
+        let context = context! { ..Value::from(Serde(arguments)), ..Value::from(Serde(json!({"key": "k1", SIZE_VARIABLE: 0}))), ..system_file.settings_context(), ..Value::from(Serde(json!({"name": "n1", "index": 1, "process": 1, "sequence": 1, ABORT: false, PAUSE_MS: 0}))) };
+let has_sample = |name: &String| context.get_attr(name.split('.').next().unwrap_or_default()).is_ok_and(|value| !value.is_undefined());
+        let texts = functions.iter().filter(is_used).flat_map(|f| requests(system_file, f)).flat_map(RequestTemplate::templates);
+        texts.filter(|text| text.template.names().iter().all(has_sample)).find_map(|text| {
+            let why = text.template.fill(&context).err()?;
+            Some(system_file.problem_at(Some(text.line), format!("`{}` cannot be rendered: {why}", text.key)))
+        })
     })
 }
 

@@ -116,6 +116,11 @@ pub trait Environment {
         None
     }
 
+    /// A hash of the programs that the test would start now.
+    fn build_id(&self, _record: &TestRecord) -> Option<String> {
+        None
+    }
+
     /// The record without credentials, as it is stored and shown.
     fn redact(&self, record: &TestRecord) -> TestRecord {
         record.clone()

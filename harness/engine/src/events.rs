@@ -26,17 +26,24 @@ pub enum Event<'a> {
 
 /// A listener for the events of a test. The default one discards them.
 #[derive(Clone)]
-pub struct Events(Arc<dyn Fn(Event<'_>) + Send + Sync>);
+pub struct Events {
+    listener: Arc<dyn Fn(Event<'_>) + Send + Sync>,
+    /// Whether someone watches, so that it pays to check the history as it grows.
+    pub is_watched: bool,
+}
 
 impl Events {
     /// Passes each event to `listener`.
     pub fn new(listener: impl Fn(Event<'_>) + Send + Sync + 'static) -> Self {
-        Events(Arc::new(listener))
+        Events {
+            listener: Arc::new(listener),
+            is_watched: false,
+        }
     }
 
     /// Sends an event.
     pub fn send(&self, event: Event<'_>) {
-        (self.0)(event);
+        (self.listener)(event);
     }
 
     /// Sends a line for the user.

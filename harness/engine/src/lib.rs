@@ -10,6 +10,7 @@
 pub mod cargo_test;
 pub mod checks;
 mod crash_states;
+mod early_warning;
 mod environment;
 mod error;
 pub mod event_loop;

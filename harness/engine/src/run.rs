@@ -8,6 +8,7 @@ use perjury_runner::{HarnessError, HarnessErrorKind, Notice};
 use perjury_workloads::{Gap, GapKind};
 
 use crate::crash_states;
+use crate::early_warning::EarlyWarning;
 use crate::environment::{Environment, RunContext};
 use crate::error::Result;
 use crate::events::Event;
@@ -39,6 +40,9 @@ pub fn execute(
     let events = &options.events;
     environment.validate(planned)?;
     let mut record = environment.redact(planned);
+    if let Some(file) = &mut record.system_file {
+        file.build = environment.build_id(planned);
+    }
     let mut writer = RunStore::at(&options.store).create(&record)?;
     writer.set_header(Header::json_of(environment, planned));
     events.send(Event::Started(&record, environment.introduce(&record).as_deref()));
@@ -114,7 +118,17 @@ fn run_cluster(
     let events = &options.events;
     let logs = writer.folder().path().join("nodes");
     let mut notices = NoticeWriter::new(writer);
-    let mut write = |notice: &Notice| notices.write_notice(notice);
+    let is_watched = events.is_watched && record.environment != "sim" && !record.stop_on_violation;
+    let checker = is_watched.then(|| {
+        crate::checks::workload_of(environment, planned)
+            .ok()?
+            .online_checker()
+    });
+    let mut warning = checker.flatten().map(EarlyWarning::start).unwrap_or_default();
+    let mut write = |notice: &Notice| {
+        warning.on_notice(notice, events);
+        notices.write_notice(notice);
+    };
     let mut context = RunContext::new(record, logs, events, options.check_limit, &mut write);
     let ran = environment.run(planned, &mut context);
     events.send(Event::Stopped);

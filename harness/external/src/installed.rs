@@ -1,6 +1,7 @@
 //! Finds the programs that a system file starts and that are not installed.
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 use super::layout::{Layout, launch};
 use perjury_system_file::{LocatedTemplate, Problem, SystemFile, protect, split_command};
@@ -97,11 +98,77 @@ pub fn missing_in_script(system_file: &SystemFile, line: &LocatedTemplate) -> Op
 
 /// Whether a command of this file can run the program on this machine.
 pub(crate) fn has_program(system_file: &SystemFile, program: &str) -> bool {
+    find_program(system_file, program).is_some()
+}
+
+fn find_program(system_file: &SystemFile, program: &str) -> Option<PathBuf> {
     if program.contains('/') {
-        return system_file.folder.join(program).exists();
+        return Some(system_file.folder.join(program)).filter(|path| path.exists());
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+    std::env::split_paths(&path)
+        .map(|folder| folder.join(program))
+        .find(|path| path.is_file())
+}
+
+/// The programs and other files that `start` names; for other hosts, the files in `copy`.
+pub(crate) fn started_files(system_file: &SystemFile) -> Vec<PathBuf> {
+    let mut files = Vec::from_iter(
+        system_file
+            .placement
+            .copy
+            .iter()
+            .map(|path| system_file.folder.join(path)),
+    );
+    let layout = Layout::placeholder(system_file, Path::new(DATA))
+        .ok()
+        .filter(|_| !system_file.is_remote());
+    for (index, group) in system_file.groups.iter().enumerate() {
+        let words = layout.as_ref().and_then(|layout| {
+            let process = layout.processes.iter().find(|process| process.group == index)?;
+            split_command(
+                &group
+                    .start
+                    .template
+                    .fill(&layout.build_context(system_file, process))
+                    .ok()?,
+            )
+            .ok()
+        });
+        let words: Vec<String> = words.unwrap_or_default();
+        let program = program_of(&words).filter(|_| !group.launch.env.contains_key("PATH"));
+        files.extend(program.and_then(|program| find_program(system_file, program)));
+        // The interpreter alone would make all builds look alike.
+        if let [python, flag, module, ..] = &words[..]
+            && python.contains("python")
+            && flag == "-m"
+        {
+            match system_file.folder.join(module.replace('.', "/") + ".py") {
+                file if file.is_file() => files.push(file),
+                _ => return Vec::new(),
+            }
+        }
+        files.extend(words.iter().map(|word| system_file.folder.join(word)));
+    }
+    // A script's modules are usually beside it.
+    for script in files.clone().iter().filter(|path| {
+        path.extension()
+            .is_some_and(|kind| ["py", "js", "rb"].iter().any(|known| kind == *known))
+    }) {
+        let siblings = script
+            .parent()
+            .and_then(|folder| folder.read_dir().ok())
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path());
+        files.extend(BTreeSet::from_iter(
+            siblings.filter(|path| path.extension() == script.extension()),
+        ));
+    }
+    let mut seen = BTreeSet::new();
+    files.retain(|path| path.is_file() && seen.insert(path.clone()));
+    files
 }
 
 /// The program of a command; none if `env` may change where it is looked up.

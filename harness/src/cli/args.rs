@@ -117,7 +117,7 @@ pub struct TestArgs {
     pub load: super::load_args::LoadArgs,
     /// How long to run clients and faults. Default: 30s; for an external cluster with faults, long enough for several
     /// failovers; 100s for failpoints alone and with --overlap.
-    #[arg(long, short, env = "PERJURY_TIME_LIMIT", value_name = "TIME", value_parser = seconds_or_duration)]
+    #[arg(long, short, visible_alias = "for", env = "PERJURY_TIME_LIMIT", value_name = "TIME", value_parser = seconds_or_duration)]
     pub time_limit: Option<Duration>,
     /// Client timeout per request. The outcome of a request that times out is indeterminate.
     #[arg(long, env = "PERJURY_REQUEST_TIMEOUT", default_value = "1s", value_parser = duration)]
@@ -289,6 +289,9 @@ pub struct DrawArgs {
 /// The options of `hunt`.
 #[derive(Debug, Args)]
 pub struct HuntArgs {
+    /// The same as --system.
+    #[arg(value_name = "SYSTEM")]
+    pub file: Option<String>,
     /// The options from which runs are generated.
     #[command(flatten)]
     pub drawn: DrawArgs,
@@ -297,7 +300,7 @@ pub struct HuntArgs {
     pub runs: Option<u64>,
     /// Maximum duration. Default for an external system: 15m, unless --runs is given. Its last runs are shortened, and still
     /// recover and are checked.
-    #[arg(long = "for", env = "PERJURY_FOR", value_parser = duration)]
+    #[arg(long = "for", env = "PERJURY_FOR", value_parser = seconds_or_duration)]
     pub limit: Option<Duration>,
     /// How long clients and faults run in each test of an external system. Default: 30s, or longer for long faults.
     #[arg(long, short, value_name = "TIME", value_parser = seconds_or_duration)]

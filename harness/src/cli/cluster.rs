@@ -22,6 +22,12 @@ pub struct ClusterArgs {
     /// System name, or path to a system file. See `perjury list systems`.
     #[arg(long, env = "PERJURY_SYSTEM", default_value = "raft")]
     pub system: String,
+    /// The same as --system.
+    #[arg(value_name = "SYSTEM")]
+    pub file: Option<String>,
+    /// Stop after this time.
+    #[arg(long, short, visible_alias = "for", value_name = "TIME", value_parser = super::parse::seconds_or_duration)]
+    pub time_limit: Option<std::time::Duration>,
     /// Number of nodes. Default: the number in the system file, or 3.
     #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=15))]
     pub nodes: Option<u16>,
@@ -67,6 +73,8 @@ pub fn cluster_command(args: &ClusterArgs) -> Outcome {
         .map_err(|error| CommandError::Usage(error.to_string()))?;
     let cluster = RunningCluster::start(config).map_err(|error| CommandError::Harness(error.to_string()))?;
     let interrupter = cluster.interrupter();
+    let timer = interrupter.clone();
+    super::interrupt::after(args.time_limit, move || timer.interrupt());
     ctrlc::set_handler(move || interrupter.interrupt())
         .map_err(|error| CommandError::Harness(format!("cannot install the Ctrl-C handler: {error}")))?;
 
@@ -113,6 +121,8 @@ fn keep_up(system_file: SystemFile, args: &ClusterArgs, logs: &Path) -> Outcome 
     let mut cluster = ExternalCluster::prepare(config, net).map_err(CommandError::harness)?;
     cluster.bring_up().map_err(CommandError::harness)?;
     let interrupter = cluster.interrupter();
+    let timer = interrupter.clone();
+    super::interrupt::after(args.time_limit, move || timer.interrupt());
     let _armed = InterruptGuard::new(move || interrupter.interrupt())?;
     let mut out = super::stdout::lock();
     for (node, ports) in cluster.client_addresses() {

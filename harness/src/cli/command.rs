@@ -36,7 +36,7 @@ pub enum Command {
     /// Start a cluster, inject faults and check the client history.
     #[command(
         after_help = "Example: perjury test --nemesis partition,kill --time-limit 10s\n         \
-                      perjury test --mutant read-local-at-leader -w register -n partition"
+                      perjury test mykv.toml -w register -n partition"
     )]
     Test(Box<TestArgs>),
     /// Check a history recorded from any system.
@@ -88,7 +88,7 @@ pub enum Command {
     #[command(after_help = "Example: perjury likelihood latest")]
     Likelihood(LikelihoodArgs),
     /// Search for failures with many different tests.
-    #[command(after_help = "Example: perjury hunt --runs 200 --mutant raft/double-vote")]
+    #[command(after_help = "Example: perjury hunt mykv.toml --for 10m")]
     Hunt(HuntArgs),
     /// Run a scripted schedule that random tests rarely reach.
     #[command(after_help = "Example: perjury play figure-8 --mutant raft/commit-old-term-by-count")]

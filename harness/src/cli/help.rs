@@ -145,19 +145,58 @@ const COMMON: &[&str] = &[
     "json",
 ];
 
+const SPECIALIZED: &[&str] = &[
+    "maelstrom",
+    "env",
+    "mutant",
+    "n",
+    "w",
+    "r",
+    "traitor",
+    "unsafe",
+    "scheduler",
+    "black-box",
+    "keep-going",
+];
+
 const FEW_OPTIONS: usize = 8;
 
 const FOOTER: &str = "Example: perjury test --nemesis partition --time-limit 10s\n\n\
                       Exit codes: 0 valid, 1 violation, 2 unknown, 130 interrupted, 254 usage error,\n255 harness error.";
 
 /// Arranges the help of the program and of each command. The few options of `-h` get no headings.
-pub fn arrange(program: Command, is_short: bool) -> Command {
+pub fn arrange(program: Command, is_short: bool, is_main: bool) -> Command {
     let (short, long) = (list_commands(&program, false), list_commands(&program, true));
     program
         .help_template("{about}\n\n{usage-heading} {usage}{after-help}")
         .after_help(short)
         .after_long_help(long)
         .mut_subcommands(|command| arrange_options(command, is_short))
+        .mut_subcommands(|command| {
+            if is_main {
+                hide_specialized(command)
+            } else {
+                command
+            }
+        })
+}
+
+/// Leaves the options for bundled protocols and Maelstrom to `perjury help COMMAND`.
+fn hide_specialized(command: Command) -> Command {
+    let name = command.get_name().to_owned();
+    if !["test", "hunt", "cluster"].contains(&&*name) {
+        return command;
+    }
+    let footer = format!(
+        "{}\n`perjury help {name}` adds the options for bundled protocols{}.",
+        command.get_after_help().unwrap_or_default(),
+        if name == "test" { " and Maelstrom" } else { "" }
+    );
+    command.after_help(footer).mut_args(|option| {
+        let is_specialized = option.get_help_heading() == Some(super::maelstrom_args::HEADING)
+            || SPECIALIZED.contains(&option.get_long().unwrap_or_default());
+        if is_specialized { option.hide(true) } else { option }
+    })
 }
 
 fn list_commands(program: &Command, long: bool) -> String {

@@ -61,3 +61,13 @@ fn on_interrupt() {
         _ => std::process::exit(i32::from(exit::INTERRUPTED)),
     }
 }
+
+/// Calls `interrupt` once a time has passed, if one is given.
+pub fn after(limit: Option<std::time::Duration>, interrupt: impl FnOnce() + Send + 'static) {
+    if let Some(limit) = limit {
+        std::thread::spawn(move || {
+            std::thread::sleep(limit);
+            interrupt();
+        });
+    }
+}

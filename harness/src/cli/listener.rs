@@ -50,7 +50,7 @@ pub fn run_options(store: &StoreArg, check_limit: Duration, detail: Detail) -> R
 /// Prints events.
 pub fn events(detail: Detail) -> Events {
     let state = Mutex::new(State::default());
-    Events::new(move |event| {
+    let mut events = Events::new(move |event| {
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
         match event {
             Event::Started(record, introduction) => {
@@ -60,12 +60,12 @@ pub fn events(detail: Detail) -> Events {
                 }
                 say!("run {}, seed {}", record.id, record.seed);
                 let quiet = detail != Detail::Progress || prints_logs(record);
-                state.progress = Some(ProgressDisplay::new(
-                    Duration::from_millis(record.time_limit_ms),
-                    quiet,
-                ));
+                state.progress = Some(ProgressDisplay::new(record, quiet));
             }
-            Event::Note(line) => say!("{line}"),
+            Event::Note(line) => match &state.progress {
+                Some(progress) => progress.print(line),
+                None => say!("{line}"),
+            },
             Event::Running(interrupter) => {
                 let interrupter = interrupter.clone();
                 let guard = InterruptGuard::new(move || {
@@ -83,7 +83,9 @@ pub fn events(detail: Detail) -> Events {
                 state.progress.take().iter().for_each(ProgressDisplay::finish);
             }
         }
-    })
+    });
+    events.is_watched = detail == Detail::Progress;
+    events
 }
 
 /// A progress bar would draw over the logs that Maelstrom's options print.

@@ -9,7 +9,7 @@ use perjury_checker::transactions::IsolationLevel;
 
 use super::parse::seconds_or_duration;
 
-const HEADING: &str = "Maelstrom's options";
+pub(super) const HEADING: &str = "Maelstrom's options";
 
 /// Maelstrom's options that Perjury has no alias for.
 #[derive(Clone, Debug, Args)]
@@ -17,8 +17,8 @@ pub struct MaelstromArgs {
     /// Executable of a node. With it, `--rate 0` sends no requests, as in Maelstrom.
     #[arg(long, value_name = "FILE", help_heading = HEADING, conflicts_with_all = ["maelstrom", "system", "mutant", "expect"])]
     pub bin: Option<String>,
-    /// Arguments for the node. Put `--` before any that starts with a dash.
-    #[arg(value_name = "NODE_ARGS", help_heading = HEADING)]
+    /// The same as --system. With --bin, the arguments for the node; put `--` before any that starts with a dash.
+    #[arg(value_name = "SYSTEM")]
     pub node_args: Vec<String>,
     /// Number of nodes, named n0, n1, …; overrides --nodes.
     #[arg(long, value_name = "N", help_heading = HEADING, value_parser = clap::value_parser!(u16).range(1..))]

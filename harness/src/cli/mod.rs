@@ -60,6 +60,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue};
+use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use perjury_engine::{Error as CommandError, repeat};
 use perjury_runner::exit;
@@ -102,7 +103,12 @@ fn dispatch() -> Outcome {
         return child::main(store.into());
     }
     let asks_for_short_help = std::env::args_os().any(|word| word == "-h");
-    let mut command = options::configure(help::arrange(Cli::command(), asks_for_short_help))?;
+    let asks_for_main_help = asks_for_short_help || std::env::args_os().any(|word| word == "--help");
+    let mut command = options::configure(help::arrange(
+        Cli::command(),
+        asks_for_short_help,
+        asks_for_main_help,
+    ))?;
     let matches = match command.try_get_matches_from_mut(std::env::args_os()) {
         Ok(matches) => matches,
         // Help and version are what was asked for; everything else is wrong usage.
@@ -140,6 +146,7 @@ fn dispatch() -> Outcome {
         && let Some(definition) = command.find_subcommand(name)
     {
         ignored::record(definition, matches);
+        name_system(&mut cli.command, matches)?;
         complete(&mut cli.command, matches);
     }
     if let Some(("matrix" | "explore" | "likelihood" | "proof-of-work", _)) = matches.subcommand() {
@@ -181,6 +188,37 @@ fn dispatch() -> Outcome {
             print(&out)
         }
     }
+}
+
+/// Takes the system from the positional argument, which overrides the environment and `perjury.toml`.
+fn name_system(command: &mut Command, matches: &ArgMatches) -> Result<(), CommandError> {
+    let (file, system) = match command {
+        Command::Test(args) if args.maelstrom.is_none() && args.maelstrom_options.bin.is_none() => {
+            let words = &mut args.maelstrom_options.node_args;
+            ((!words.is_empty()).then(|| words.remove(0)), &mut args.system)
+        }
+        Command::Hunt(args) => (args.file.take(), &mut args.drawn.system),
+        Command::Cluster(args) => (args.file.take(), &mut args.system),
+        Command::Try(args) => (args.file.take(), &mut args.system),
+        _ => return Ok(()),
+    };
+    match (file, matches.value_source("system")) {
+        (Some(file), Some(ValueSource::CommandLine)) => {
+            return Err(CommandError::Usage(format!(
+                "unexpected argument '{file}': --system already names the system"
+            )));
+        }
+        (Some(file), _) => *system = file,
+        (None, Some(ValueSource::DefaultValue)) if system == args::DEFAULT_SYSTEM => {
+            let is_plain =
+                |args: &args::TestArgs| !args.output.json && args.plan.is_none() && args.mutant.is_none();
+            if matches!(command, Command::Test(args) if is_plain(args)) {
+                systems::announce_default();
+            }
+        }
+        _ => {}
+    }
+    Ok(())
 }
 
 /// Fills in what clap cannot.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use perjury_results::{Evidence, PrunePolicy, RunFolder, RunStore, Timestamp, console, plural};
 use perjury_runner::exit;
+use perjury_search::{regression, shrink};
 
 use super::parse::duration;
 use super::store::StoreArg;
@@ -31,7 +32,7 @@ pub struct OutputArgs {
     /// Print JSON Lines. Each line is one run, or for `check` one finding.
     #[arg(long, env = "PERJURY_JSON")]
     pub json: bool,
-    /// Print the checker's method and statistics. They are shown for each property.
+    /// Print the whole verdict. It includes the checker's method and statistics.
     #[arg(long, short, env = "PERJURY_VERBOSE")]
     pub verbose: bool,
 }
@@ -82,10 +83,11 @@ fn is_colourful() -> bool {
     std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
-fn render_summary(evidence: &Evidence, folder: &RunFolder, output: OutputArgs) -> String {
+fn render_summary(evidence: &Evidence, folder: &RunFolder, output: OutputArgs, is_brief: bool) -> String {
     let options = console::SummaryOptions {
         colour: is_colourful(),
         verbose: output.verbose,
+        is_brief,
     };
     console::render_summary_with(evidence, Some(folder), options)
 }
@@ -111,9 +113,46 @@ pub fn print_verdict(
     if output.json {
         writeln!(out, "{}", summary_json(folder)?)?;
     } else {
-        out.write_all(render_summary(evidence, folder, output).as_bytes())?;
+        out.write_all(render_summary(evidence, folder, output, !output.verbose).as_bytes())?;
+        for (label, command) in next_commands(folder, evidence) {
+            writeln!(
+                out,
+                "  {label:9} {}",
+                perjury_checker::words::sanitize(&command, 4_000)
+            )?;
+        }
     }
     Ok(())
+}
+
+/// What to do after a violation, each with its label.
+fn next_commands(folder: &RunFolder, evidence: &Evidence) -> Vec<(&'static str, String)> {
+    let Some(store) = folder
+        .path()
+        .ancestors()
+        .nth(2)
+        .filter(|_| shrink::failure_kind(evidence).is_some())
+    else {
+        return Vec::new();
+    };
+    let command = |name| {
+        format!(
+            "{} {}{}",
+            super::repeat::program_invocation(name),
+            evidence.test.id,
+            StoreArg {
+                dir: store.to_owned()
+            }
+            .as_given()
+        )
+    };
+    let can_shrink = evidence.crashes.is_none()
+        && evidence.test.name != regression::TEST_NAME
+        && shrink::base_spec(&evidence.test).is_some_and(|spec| spec.rerun == perjury_engine::Rerun::Test);
+    match can_shrink {
+        true => vec![("details", command("show")), ("next", command("shrink"))],
+        false => vec![("next", command("show"))],
+    }
 }
 
 /// Prints a run's verdict.
@@ -124,7 +163,7 @@ pub fn show_command(args: &RunArg) -> Outcome {
         let json = summary_json(&folder)?;
         writeln!(out, "{json}")?;
     } else {
-        out.write_all(render_summary(&folder.read_evidence()?, &folder, args.output).as_bytes())?;
+        out.write_all(render_summary(&folder.read_evidence()?, &folder, args.output, false).as_bytes())?;
     }
     Ok(exit::VALID)
 }

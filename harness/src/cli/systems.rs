@@ -31,6 +31,24 @@ pub fn is_external(name: &str) -> Result<bool, CommandError> {
     )))
 }
 
+/// Says that no system was named, and mentions a system file in the working directory.
+pub fn announce_default() {
+    let names = std::fs::read_dir(".").into_iter().flatten().filter_map(|entry| {
+        entry
+            .ok()
+            .filter(|one| one.path().is_file())?
+            .file_name()
+            .into_string()
+            .ok()
+    });
+    let is_system = |name: &String| {
+        name.ends_with(".toml") && std::fs::read_to_string(name).is_ok_and(|text| text.contains("[client"))
+    };
+    let file = names.filter(is_system).min();
+    let hint = file.map(|file| format!("; for your own system, name its file, such as {file}"));
+    say!("testing the bundled raft{}", hint.unwrap_or_default());
+}
+
 /// The system file that a name means; none for a bundled system.
 pub fn find(name: &str, settings: &[(String, String)]) -> Result<Option<SystemFile>, CommandError> {
     let settings = settings.iter().cloned().collect();

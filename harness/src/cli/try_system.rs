@@ -20,7 +20,14 @@ use perjury_nemesis::faults::upgrade;
 #[derive(Debug, Args)]
 pub struct TryArgs {
     /// Path to a system file. Also accepts the name of an external system from `perjury list systems`.
+    #[arg(long, env = "PERJURY_SYSTEM", default_value = "", hide_default_value = true)]
     pub system: String,
+    /// The same as --system.
+    #[arg(value_name = "SYSTEM")]
+    pub file: Option<String>,
+    /// Stop after this time.
+    #[arg(long, short, visible_alias = "for", value_name = "TIME", value_parser = super::parse::seconds_or_duration)]
+    pub time_limit: Option<std::time::Duration>,
     /// Number of nodes. Default: the number in the system file, or 3.
     #[arg(long, env = "PERJURY_NODES", value_parser = clap::value_parser!(u16).range(1..=15))]
     pub nodes: Option<u16>,
@@ -34,12 +41,20 @@ pub struct TryArgs {
 
 /// Shows what would be run, runs it, asks everything once, and names mistakes. Exits 0 if there are none.
 pub fn try_command(args: &TryArgs) -> Outcome {
+    if args.system.is_empty() {
+        return Err(CommandError::usage(
+            "name a system file, as in: perjury try mykv.toml",
+        ));
+    }
     let system_file = super::systems::find(&args.system, &args.settings)?.ok_or_else(|| {
         CommandError::Usage(format!(
             "{} is a bundled system and has no system file\nhint: give the path to a system file, such as ./mykv.toml",
             args.system
         ))
     })?;
+    if let Some(mistake) = perjury_clients::preview::find_mistake(&system_file, None) {
+        return Err(CommandError::usage(mistake));
+    }
     let logs = tempfile::Builder::new().prefix("perjury-logs-").tempdir()?;
     let nodes = system_file
         .cluster_size(args.nodes)
@@ -69,10 +84,23 @@ pub fn try_command(args: &TryArgs) -> Outcome {
         began.elapsed().as_secs_f64()
     ))?;
     let interrupter = cluster.interrupter();
+    let timer = interrupter.clone();
+    super::interrupt::after(
+        args.time_limit.map(|limit| limit.saturating_sub(began.elapsed())),
+        move || timer.interrupt(),
+    );
     let armed = InterruptGuard::new(move || interrupter.interrupt())?;
     let tried = Trial::new(&system_file, cluster, nodes, &mut report).run();
     match tried {
         _ if is_interrupted() => return Ok(exit::INTERRUPTED),
+        Err(TrialError::Cluster(_)) if args.time_limit.is_some_and(|limit| began.elapsed() >= limit) => {
+            report.line("\nthe time limit ended the checks early")?;
+            return Ok(if report.mistakes() > 0 {
+                exit::USAGE
+            } else {
+                exit::UNKNOWN
+            });
+        }
         Ok(()) | Err(TrialError::Unresponsive) => {}
         Err(TrialError::Cluster(error)) => return Err(CommandError::usage(error)),
         Err(TrialError::Output(error)) => return Err(error.into()),

@@ -44,7 +44,8 @@ fn hunt(folder: &Path, more: &str) -> Result<(Option<i32>, String), Failed> {
 /// The number of stored runs. Fails if anything temporary is left.
 fn stored_runs(folder: &Path) -> Result<usize, Failed> {
     for entry in std::fs::read_dir(folder.join("results/runs"))? {
-        assert!(!entry?.file_name().to_string_lossy().starts_with('.'));
+        let name = entry?.file_name();
+        assert!(name == ".gitignore" || !name.to_string_lossy().starts_with('.'));
     }
     Ok(perjury_results::RunStore::at(folder.join("results/runs"))
         .list_folders()?

@@ -7,6 +7,7 @@ mod broker;
 mod bundled;
 mod clients;
 mod commands;
+mod everyday;
 mod failpoints;
 mod fresh_keys;
 mod hunts;
@@ -49,6 +50,7 @@ fn main() -> ExitCode {
     let trials = clients::trials()
         .into_iter()
         .chain(ranges::trials())
+        .chain(everyday::trials())
         .chain(losses::trials())
         .chain(rows.map(Row::into_trial))
         .chain(fresh_keys::trials())

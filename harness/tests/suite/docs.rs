@@ -143,7 +143,7 @@ fn the_command_line_reference_is_the_help() {
     for command in commands() {
         page += &format!(
             "\n## perjury {command}\n\n```text\n{}```\n",
-            print(&[&command, "--help"], 100)
+            print(&["help", &command], 100)
         );
     }
     let page: String = page

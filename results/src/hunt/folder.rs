@@ -40,6 +40,7 @@ impl HuntFolder {
     /// # Errors
     /// If it cannot be created.
     pub fn create(store: &Path) -> Result<Self, StoreError> {
+        crate::files::create_store(store);
         let hunts = store.join(HUNTS);
         loop {
             fs::create_dir_all(&hunts).map_err(StoreError::io(&hunts, "create it"))?;

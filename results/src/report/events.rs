@@ -218,6 +218,16 @@ fn context_sentences(
 ) -> (Vec<(u64, u8, Sentence)>, usize) {
     let mut events: Vec<(u64, Sentence)> = Vec::new();
     let mut standing: Vec<Sentence> = Vec::new();
+    if let Some(fault) =
+        crate::causes::preceding_fault(evidence, from).filter(|_| !witness.operations.is_empty())
+    {
+        let link = Piece::link(words::describe_fault(fault, 120), format!("fault-{}", fault.id));
+        standing.push(Sentence {
+            when: times.time(fault.healed_at.unwrap_or(from)),
+            kind: "heal",
+            pieces: vec![Piece::plain("Healed shortly before: "), link, Piece::plain(".")],
+        });
+    }
     for fault in evidence.faults_during(from, to) {
         let link = Piece::link(words::describe_fault(fault, 120), format!("fault-{}", fault.id));
         match fault.injected_at {

@@ -60,6 +60,7 @@ struct Page<'e> {
     word: String,
     sentence: String,
     details: Vec<String>,
+    clues: Vec<String>,
     run: &'e crate::record::TestRecord,
     started: String,
     chips: Vec<(&'static str, String)>,
@@ -156,6 +157,7 @@ pub fn render(evidence: &Evidence) -> Result<String, askama::Error> {
         style: STYLE,
         script: SCRIPT,
         data: json_in_html(&timeline),
+        clues: crate::causes::clues(evidence),
         title: format!(
             "{word}: {} ({})",
             words::sanitize(&evidence.test.name, 80),

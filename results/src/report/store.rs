@@ -67,6 +67,8 @@ struct RunRow {
     /// Failures sort before passes.
     rank: u8,
     failures: String,
+    headline: String,
+    build: String,
     name: String,
     system: String,
     workload: String,
@@ -137,11 +139,15 @@ fn build_hunt_row(folder: &HuntFolder) -> HuntRow {
 }
 
 fn join_kinds<'k>(kinds: impl Iterator<Item = &'k String>) -> String {
-    let kinds: Vec<_> = kinds.map(String::as_str).collect();
+    let mut seen = std::collections::BTreeSet::new();
+    let kinds: Vec<_> = kinds
+        .map(String::as_str)
+        .filter(|kind| seen.insert(*kind))
+        .collect();
     words::sanitize(&kinds.join("; "), MAX_CELL_CHARS)
 }
 
-/// What failed in a run. The headline would need the history, which is too slow to load for a list.
+/// The kinds of failure in a run.
 fn describe_failures(verdict: &VerdictRecord) -> String {
     let kinds = verdict.failure_kinds();
     if let ([], Some(error)) = (&kinds[..], verdict.harness_errors.first()) {
@@ -180,7 +186,13 @@ fn build_row(run: &ListedRun) -> RunRow {
             row.name = words::sanitize(&test.name, MAX_CELL_CHARS);
             row.system = words::sanitize(&test.system, MAX_CELL_CHARS);
             row.workload = words::sanitize(&test.workload, MAX_CELL_CHARS);
-            row.faults = words::sanitize(&test.nemesis.join(", "), MAX_CELL_CHARS);
+            let faults = if test.nemesis.is_empty() {
+                Vec::from_iter(test.plan.kinds()).join(", ")
+            } else {
+                test.nemesis.join(", ")
+            };
+            row.faults = words::sanitize(&faults, MAX_CELL_CHARS);
+            row.build = test.build().unwrap_or_default();
             row.mutant = words::sanitize(test.mutant.as_deref().unwrap_or_default(), MAX_CELL_CHARS);
             row.environment = words::sanitize(&test.environment, MAX_CELL_CHARS);
             row.seed = test.seed.to_string();
@@ -190,6 +202,12 @@ fn build_row(run: &ListedRun) -> RunRow {
     }
     if let Ok(Some(verdict)) = run.folder.verdict() {
         row.failures = describe_failures(&verdict);
+        if let Some((failure, test)) = verdict.failures().first().zip(run.test.as_ref().ok()) {
+            row.headline = words::sanitize(
+                &crate::names::rename_processes(&failure.description, test),
+                MAX_CELL_CHARS,
+            );
+        }
         row.duration_ns = verdict.ran_ns;
         row.duration = words::duration(verdict.ran_ns);
     }

@@ -484,6 +484,7 @@ pub(crate) fn setup_rows(evidence: &Evidence) -> Vec<(&'static str, String)> {
     ];
     let version = test.system_file.as_ref().and_then(|file| file.version.clone());
     facts.extend(version.map(|version| ("system version", version)));
+    facts.extend(test.build().map(|build| ("system build", build)));
     for (name, value) in &test.settings {
         facts.push(("setting", format!("{name} = {value}")));
     }

@@ -91,13 +91,13 @@ fn the_report_draws_operations_on_their_side_of_the_crash() {
     let page = report::render(&evidence).unwrap();
     let mut rest = page.as_str();
     for part in [
+        r#"id="story""#,
         "<b>counterexample</b>",
         "write db, bytes 0..9000 <b>not synced, partly lost</b>",
         "Crash at ",
         "sync db <b>not reached</b>",
         "<b>counterexample, after the restart</b>",
         "node-data/image",
-        r#"id="story""#,
     ] {
         rest = rest.split_once(part).expect(part).1;
     }

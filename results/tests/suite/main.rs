@@ -1,5 +1,6 @@
 //! Tests of the store and the reports. They are one program, so that it is linked once.
 
+mod causes;
 mod crash_states;
 mod failure_kinds;
 mod hunts;

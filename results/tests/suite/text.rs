@@ -203,10 +203,10 @@ fn a_fault_names_its_kind_once_and_is_truncated_between_parts() {
     let text = console::render_summary(&evidence, None, false);
 
     assert!(
-        text.contains("active faults: kill n5 and partition n1 hears {n1,n2}; n1"),
+        text.contains("active faults: kill n5 and partition n1 receives from {n1,n2}; n1"),
         "{text}"
     );
-    assert!(text.contains("n1 hears {n1,n2}; …\n"), "{text}");
+    assert!(text.contains("n1 receives from {n1,n2}; …\n"), "{text}");
 }
 
 #[test]

@@ -28,6 +28,14 @@ pub use panics::{FRAME_STARTS, MAX_MESSAGE_LINES, ParsedReport, REPORT_WORDS, Re
 
 const ALLOWED_NOTE: &str = " (a fault allowed the node to fail)";
 
+/// Whether the text of a report is about a broken connection, or about a node that a fault allowed to fail.
+pub fn is_reaction_to_fault(report: &str) -> bool {
+    report.ends_with(ALLOWED_NOTE)
+        || panics::CONNECTION_ERRORS
+            .iter()
+            .any(|error| report.contains(error))
+}
+
 /// What the nodes wrote, and how they exited. It contains no credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

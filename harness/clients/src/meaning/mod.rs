@@ -17,6 +17,7 @@ use serde_json::Value as Json;
 use crate::message::Response;
 use crate::protocol::{Exchange, Reply, conventions};
 
+pub use crate::protocol::conventions::rejection;
 pub use crate::purpose::Purpose;
 pub use forms::Forms;
 pub(crate) use forms::Sample;

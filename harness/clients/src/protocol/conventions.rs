@@ -137,7 +137,7 @@ pub(crate) fn is_success(value: &str) -> bool {
 }
 
 /// The field that suggests that the request was rejected, if any.
-pub(crate) fn rejection<'a>(response: &'a Json, is_interpreted: &dyn Fn(&str) -> bool) -> Option<&'a str> {
+pub fn rejection<'a>(response: &'a Json, is_interpreted: &dyn Fn(&str) -> bool) -> Option<&'a str> {
     let signals: Vec<_> = nested_fields(response)
         .into_iter()
         .filter_map(|(name, value)| Some((name.as_str(), signal(name, value)?)))

@@ -551,6 +551,9 @@ impl Programs {
         if !last.is_empty() {
             text += &format!("\nits last output:\n{last}");
         }
+        if program.starts == 1 && last.contains("No module named") {
+            text += "\nhint: install the module; if it is beside the system file, add under [node]: env.PYTHONPATH = \"{{ folder }}\"";
+        }
         text
     }
 }

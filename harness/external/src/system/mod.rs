@@ -319,6 +319,7 @@ impl Environment for ExternalSystem {
             file: system_file.file.clone(),
             folder: system_file.folder.display().to_string(),
             text: system_file.text.clone(),
+            build: None,
             promise: system_file.promise,
             isolation: system_file.isolation.map(|level| level.to_string()),
             properties: match expected.property {
@@ -366,6 +367,9 @@ impl Environment for ExternalSystem {
         targets::validate_plan(&system_file, record.nodes, &record.plan)?;
         durability::validate(&system_file, record)?;
         declared::validate(&system_file, record)?;
+        if let Some(mistake) = perjury_clients::preview::find_mistake(&system_file, Some(&record.workload)) {
+            return Err(Error::usage(mistake));
+        }
         targets::validate_programs(&system_file, &record.plan)?;
         if record.crash_states_ms.is_some() {
             crash_states::faults::validate_plan(&system_file, &record.plan)?;
@@ -447,6 +451,10 @@ impl Environment for ExternalSystem {
             .filter(|_| self.workload.is_none() && perjury_workloads::find(&record.workload).is_some())?;
         failed_writes::find(history, &stored.file)
             .filter(|_| !parse_stored(record).is_ok_and(|file| file.own_workload(&record.workload).is_some()))
+    }
+
+    fn build_id(&self, record: &TestRecord) -> Option<String> {
+        perjury_results::build_id(&installed::started_files(&self.system_file(record).ok()?))
     }
 
     fn redact(&self, record: &TestRecord) -> TestRecord {

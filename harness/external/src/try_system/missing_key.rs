@@ -52,9 +52,29 @@ impl Trial<'_, '_> {
 Some(Exchange::Answered(reply)) => suggest_rule(reply),
                     _ => "a driver returns null for a missing key".to_owned(),
                 };
-                self.report_response("`read` of a key that was never written did not succeed, so a test cannot start", &hint)
+                self.report_response("`read` of a key that was never written did not succeed, so a test cannot start", &self.hint_at_flag().unwrap_or(hint))
             }
         }
+    }
+
+    /// The hint if a field of the last read's gRPC message was taken for a rejection. In `ok`, it would also accept rejected writes.
+    pub(super) fn hint_at_flag(&self) -> Option<String> {
+        let Exchange::Answered(reply) = &self.last.raw.last()?.got else {
+            return None;
+        };
+        let field = perjury_clients::meaning::rejection(&reply.json, &|_| false)
+            .filter(|field| reply.format == Format::Message && reply.json[field] == false)?;
+        let result = self
+            .system_file
+            .clients
+            .operations
+            .get("read")?
+            .meaning
+            .as_ref()?
+            .source();
+        Some(format!(
+            "if reads leave `{field}` false although they succeed, make the expression of `read`: \"({result}) if json.{field} is defined\""
+        ))
     }
 }
 

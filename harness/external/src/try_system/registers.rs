@@ -73,7 +73,7 @@ impl Trial<'_, '_> {
         self.show_exchange("a read of that key", &read)?;
         let hint = match read {
             Answer::Ok(value) if value == 1 => return Ok(true),
-            Answer::Failed(_) => "",
+            Answer::Failed(_) | Answer::Unknown(_) => &self.hint_at_flag().unwrap_or_default(),
             _ => "add an expression that extracts the value from the response, such as \"json.value\"",
         };
         self.report_response("a write of 1 was acknowledged, but `read` did not return 1", hint)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use perjury_results::crash_states::CrashKind;
-use perjury_results::hunt::{CrashStateCounts, HuntCoverage};
+use perjury_results::hunt::{CrashStateCounts, FailureTraits, HuntCoverage};
 use perjury_results::{RunOutcome, VerdictRecord, plural};
 use perjury_verdict::failure_kinds::{CountedFailure, CountedRun, RunClass};
 use perjury_verdict::output::FirstPanic;
@@ -43,6 +43,9 @@ pub struct RunLine {
     /// The counterexamples of the failures that known anomalies hid, by kind.
     #[serde(default)]
     pub(super) counterexamples: BTreeMap<String, Vec<String>>,
+    /// The circumstances of its failures, by kind.
+    #[serde(default)]
+    pub(super) traits: BTreeMap<String, FailureTraits>,
     /// What was not checked because of known anomalies.
     #[serde(default)]
     pub(super) unchecked: BTreeSet<String>,
@@ -87,6 +90,7 @@ impl RunLine {
             kind: None,
             failures: Vec::new(),
             counterexamples: BTreeMap::new(),
+            traits: BTreeMap::new(),
             unchecked: BTreeSet::new(),
             excused: Vec::new(),
             unresolved: Vec::new(),

@@ -6,6 +6,7 @@ mod baseline;
 mod choices;
 mod coverage;
 mod crash_budget;
+mod group;
 mod line;
 mod load;
 mod page;
@@ -35,12 +36,13 @@ use crate::hidden;
 use crate::launcher::{Launcher, ScratchRun, default_jobs};
 pub use baseline::Baseline;
 pub use choices::Choices;
+pub use group::ShrinkCommand;
 pub use line::RunLine;
 use line::{HARNESS_ERROR, KeptRun};
 pub use page::{Page, earlier_hunts};
 use planner::Planner;
 pub use planner::RUN_VARIABLE;
-pub use tally::{ShrinkCommand, Tally};
+pub use tally::Tally;
 pub use totals::Totals;
 
 /// A hunt ends if this many runs had a harness error before any had a verdict.
@@ -150,6 +152,10 @@ impl Examined {
         let line = RunLine {
             counterexamples,
             unchecked: hidden.unchecked,
+            traits: evidence
+                .as_ref()
+                .map(perjury_results::hunt::FailureTraits::of)
+                .unwrap_or_default(),
             crash: evidence
                 .iter()
                 .flat_map(|one| &one.crashes)

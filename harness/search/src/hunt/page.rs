@@ -1,5 +1,6 @@
 //! Keeps a hunt's page up to date, and finds earlier hunts.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -33,8 +34,11 @@ impl<'a> Page<'a> {
         // Merging the same shards again is not another hunt.
         let previous = earlier_hunts(store, &header.system)
             .find(|hunt| header.shards == 0 || hunt.command != header.command);
-        header.previous_findings =
-            previous.map(|hunt| hunt.findings.into_iter().map(|finding| finding.kind).collect());
+        header.previous_findings = previous.map(|hunt| {
+            Vec::from_iter(BTreeSet::from_iter(
+                hunt.findings.into_iter().map(|finding| finding.kind),
+            ))
+        });
         Page {
             store,
             folder: None,

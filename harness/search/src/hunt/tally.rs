@@ -3,107 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use perjury_results::crash_states::CrashKind;
-use perjury_results::hunt::{HuntCoverage, HuntCrashStates, HuntRecord, RunGroup, shapes_tried};
+use perjury_results::hunt::{FailureTraits, HuntCoverage, HuntCrashStates, HuntRecord, shapes_tried};
 use perjury_results::{RunFolder, RunOutcome, describe_allowed, failpoints, plural};
-use perjury_verdict::output::FirstPanic;
 
-use super::line::{HARNESS_ERROR, KeptRun, RunLine};
+use super::group::{Group, ShrinkCommand, by_bug};
+use super::line::{HARNESS_ERROR, RunLine};
 use super::{Totals, coverage};
 
 /// The most reports from logs that the terminal shows.
 const MAX_SHOWN_REPORTS: usize = 20;
-
-/// Returns the command that shrinks a run, if there is one, from its id and the kind of failure unless that is its first.
-pub type ShrinkCommand<'a> = &'a dyn Fn(&str, Option<&str>) -> Option<String>;
-
-/// The runs of one kind.
-#[derive(Clone)]
-struct Group {
-    kind: String,
-    runs: u64,
-    seed: u64,
-    is_known: bool,
-    crash: Option<CrashKind>,
-    /// Whether another failure makes the headline of its first run.
-    is_secondary: bool,
-    first: KeptRun,
-    counterexample: Vec<String>,
-    first_panic: Option<FirstPanic>,
-}
-
-impl Group {
-    /// Crash states have groups of their own, because an image repeats its failure. So does a milder crash, which may be another bug.
-    fn includes(&self, kind: &str, crash: Option<CrashKind>) -> bool {
-        self.kind == kind
-            && match (self.crash, crash) {
-                (Some(own), Some(other)) => own as u8 <= other as u8,
-                (own, other) => own == other,
-            }
-    }
-
-    fn add_to(self, groups: &mut Vec<Group>) {
-        match groups
-            .iter_mut()
-            .find(|group| group.includes(&self.kind, self.crash))
-        {
-            Some(group) => (group.runs, group.is_known) = (group.runs + 1, group.is_known && self.is_known),
-            None => groups.push(self),
-        }
-    }
-
-    fn describe(&self) -> String {
-        let (kind, runs, seed) = (&self.kind, plural(self.runs, "run"), self.seed);
-        let place = self
-            .crash
-            .map(|crash| format!(" on the image of a {}", crash.describe()))
-            .unwrap_or_default();
-        let mut text = format!(
-            "{kind}: {runs}{place}, first with seed {seed}\n  {}\n",
-            self.first.headline
-        );
-        text.extend(self.counterexample.iter().map(|line| format!("    {line}\n")));
-        text.extend(self.first_panic.iter().map(|panic| format!("  {panic}\n")));
-        text
-    }
-
-    fn describe_run(&self, shrink: ShrinkCommand<'_>) -> String {
-        let mut text = format!("  rerun: {}\n", self.first.again);
-        text.extend(
-            self.to_record(shrink)
-                .shrink
-                .map(|command| format!("  shrink: {command}\n")),
-        );
-        text.extend(
-            self.first
-                .stored
-                .iter()
-                .map(|(_, folder)| format!("  saved in {}\n", folder.display())),
-        );
-        text
-    }
-
-    fn to_record(&self, shrink: ShrinkCommand<'_>) -> RunGroup {
-        let stored = self.first.stored.as_ref();
-        RunGroup {
-            kind: self.kind.clone(),
-            runs: self.runs,
-            is_known: self.is_known,
-            crash: self.crash,
-            seed: self.seed,
-            headline: self.first.headline.clone(),
-            counterexample: self.counterexample.clone(),
-            first_panic: self.first_panic.clone(),
-            rerun: self.first.again.clone(),
-            shrink: stored
-                .filter(|_| self.kind != HARNESS_ERROR && self.crash.is_none())
-                .and_then(|(id, _)| shrink(id, self.is_secondary.then_some(&self.kind))),
-            folder: stored.and_then(|(_, folder)| {
-                Some(folder.strip_prefix(folder.parent()?.parent()?).ok()?.to_owned())
-            }),
-        }
-    }
-}
 
 /// The results of the runs so far.
 #[derive(Default)]
@@ -182,6 +90,8 @@ impl Tally {
             is_known: false,
             crash: line.crash.filter(|_| line.outcome == RunOutcome::Invalid),
             is_secondary: false,
+            traits: FailureTraits::default(),
+            is_related: false,
             first: first.clone(),
             counterexample: Vec::new(),
             first_panic: line.first_panic.clone(),
@@ -219,6 +129,7 @@ impl Tally {
             let mut group = Group {
                 is_known: failure.is_known,
                 is_secondary: position > 0,
+                traits: line.traits.remove(&failure.kind).unwrap_or_default(),
                 counterexample: line.counterexamples.remove(&failure.kind).unwrap_or_default(),
                 ..group(failure.kind)
             };
@@ -269,7 +180,11 @@ impl Tally {
             .kind
             .iter()
             .chain(line.failures.iter().map(|failure| &failure.kind));
-        kinds.any(|kind| self.groups.iter().all(|group| !group.includes(kind, line.crash)))
+        kinds.any(|kind| {
+            self.groups
+                .iter()
+                .all(|group| !group.includes(kind, line.crash, line.traits.get(kind)))
+        })
     }
 
     /// The kinds of failure that are known, or that already have an image.
@@ -396,11 +311,19 @@ impl Tally {
         for (word, group) in excused.iter().map(|group| ("excused", group)).chain(unresolved) {
             text += &format!("{word}: {}{}", group.describe(), group.describe_run(&|_, _| None));
         }
-        for group in self.findings(false).chain(self.harness_errors()) {
-            text += &group.describe();
+        let bugs = by_bug(self.findings(false));
+        for group in bugs.iter().chain(self.harness_errors()) {
+            let mut lines = group.describe();
             if previous.replace(&group.first.again) != Some(&group.first.again) {
-                text += &group.describe_run(shrink);
+                lines += &group.describe_run(shrink);
             }
+            text += &match group.is_related {
+                true => format!(
+                    "  probably the same bug: {}\n",
+                    lines.trim_end().replace('\n', "\n  ")
+                ),
+                false => lines,
+            };
         }
         text
     }
@@ -428,8 +351,8 @@ impl Tally {
             operations: self.operations,
             faults: self.faults,
             fault_time_percent: self.fault_time_percent().unwrap_or(0),
-            findings: self
-                .findings(false)
+            findings: by_bug(self.findings(false))
+                .iter()
                 .chain(self.findings(true))
                 .map(record)
                 .collect(),
@@ -458,13 +381,15 @@ impl Tally {
                             counterexample,
                             first_panic,
                             crash,
+                            traits,
+                            is_related,
                             ..
                         }: &Group| {
             let (id, folder) = first.stored.clone().unzip();
             serde_json::json!({
                 "seed": seed, "runs": runs, "property": kind, "violations": [first.headline],
                 "run": id, "folder": folder, "again": first.again, "counterexample": counterexample,
-                "first_panic": first_panic, "crash": crash,
+                "first_panic": first_panic, "crash": crash, "faults": traits.faults, "same_bug_as_previous": is_related,
             })
         };
         let totals = self.totals();
@@ -475,7 +400,7 @@ impl Tally {
             "failpoints": failpoints::counts(&self.coverage.failpoints),
             "crash_states": self.crash_states,
             "shapes": {"seen": self.coverage.shapes.len(), "tried": shapes_tried(&self.coverage.shapes)},
-            "found": self.findings(false).map(describe).collect::<Vec<_>>(),
+            "found": by_bug(self.findings(false)).iter().map(describe).collect::<Vec<_>>(),
             "known": self.findings(true).map(describe).collect::<Vec<_>>(),
             "excused": self.excused().iter().map(describe).collect::<Vec<_>>(),
             "unresolved": self.unresolved.iter().map(describe).collect::<Vec<_>>(),
@@ -505,6 +430,7 @@ fn stable_words(report: &str) -> String {
 mod tests {
     use perjury_runner::exit;
     use perjury_verdict::failure_kinds::CountedFailure;
+    use perjury_verdict::output::FirstPanic;
 
     use super::*;
 
@@ -550,6 +476,39 @@ mod tests {
         let record = tally.to_record(HuntRecord::default(), &|_, _| None);
         assert_eq!((record.failed, record.findings[0].runs), (2, 2));
         assert_eq!(record.findings[0].folder, Some("hunt/id".into()));
+    }
+
+    #[test]
+    fn each_family_of_faults_keeps_a_run_and_one_bug_is_listed_together() {
+        let mut tally = Tally::default();
+        let runs = [
+            ("set", "lost-write", &["kill"][..]),
+            ("set", "lost-write", &["network"]),
+            ("set", "lost-write", &["kill", "pause"]),
+            ("freshness", "stale-read", &["kill"]),
+            ("order", "reordering", &[]),
+        ];
+        let kept = runs.map(|(kind, anomaly, faults)| {
+        let line = serde_json::json!({
+            "seed": tally.runs(), "outcome": "invalid", "operations": 5, "faults": 1, "failovers": 0, "kept": {"headline": "h", "again": "a"},
+            "failures": [{"kind": kind, "description": "", "is_known": false}], "traits": {kind: {"anomaly": anomaly, "faults": faults}},
+        });
+        let line = serde_json::from_value(line).unwrap();
+        let is_first = tally.is_first(&line);
+        tally.add(line);
+        is_first
+    });
+        assert_eq!(kept, [true, true, false, true, true]);
+        let findings = tally.to_record(HuntRecord::default(), &|_, _| None).findings;
+        assert_eq!(
+            Vec::from_iter(findings.iter().map(|one| (one.seed, one.is_related))),
+            [(0, false), (3, true), (1, false), (4, false)]
+        );
+        assert!(
+            tally
+                .describe_failures(&|_, _| None)
+                .contains("seed 4; needs no fault")
+        );
     }
 
     #[test]

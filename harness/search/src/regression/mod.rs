@@ -4,6 +4,7 @@ mod file;
 mod paths;
 
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use perjury_engine::{Environment, Error, Events, Result, Target, TestSpec};
 use perjury_external::systems;
@@ -23,6 +24,17 @@ pub const TEST_NAME: &str = "regress";
 
 /// A file is unknown once this many runs did not count, plus two for each pass.
 const MAX_UNKNOWN_RUNS: u32 = 8;
+
+/// What a run takes besides its main phase, until one has been timed.
+const TYPICAL_OVERHEAD: Duration = Duration::from_secs(3);
+
+/// An expected time: `40 s`, `3 min`.
+pub fn describe_wait(time: Duration) -> String {
+    match time.as_secs() {
+        seconds @ 0..120 => format!("{} s", seconds.max(1)),
+        seconds => format!("{} min", (seconds + 30) / 60),
+    }
+}
 
 /// A regression file that is ready to run.
 pub struct Regression {
@@ -151,11 +163,12 @@ impl Regression {
             allowed: Default::default(),
         };
         events.note(format_args!(
-            "{}: testing {} for \"{}\"; {} must pass",
+            "{}: testing {} for \"{}\"; {} must pass, which takes about {}",
             result.file,
             self.spec.target.name(),
             result.failure,
-            plural(self.required.into(), "run")
+            plural(self.required.into(), "run"),
+            describe_wait((self.spec.time_limit.unwrap_or_default() + TYPICAL_OVERHEAD) * self.required)
         ));
         if let Err(error) = self.repeat(&mut result, first_seed, store, launcher, events) {
             // A violation stands even if its run could not be stored.
@@ -180,6 +193,7 @@ impl Regression {
         launcher: &dyn Launcher,
         events: &Events,
     ) -> Result<()> {
+        let began = Instant::now();
         while result.passed < self.required {
             let seed = first_seed.wrapping_add(result.runs.into());
             let scratch = ScratchRun::launch(
@@ -238,6 +252,10 @@ impl Regression {
                 _ => evidence.headline(),
             };
             let status = match outcome {
+                RunOutcome::Valid if result.passed + 1 < self.required => format!(
+                    "passed; about {} left",
+                    describe_wait(began.elapsed() / result.runs * (self.required - result.passed - 1))
+                ),
                 RunOutcome::Valid => "passed".to_owned(),
                 RunOutcome::Unknown if unresolved.is_none() => format!("does not count. {reason}"),
                 other => other.word().to_owned(),

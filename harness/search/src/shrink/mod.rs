@@ -2,6 +2,7 @@
 
 mod aim;
 mod case;
+mod gates;
 mod program;
 mod reduce;
 
@@ -22,14 +23,11 @@ use crate::regression::{RegressionFile, effective_faults};
 use aim::Cluster;
 pub use case::Case;
 use case::Moment;
-use reduce::{FEW_FAULTS, Trials, search};
+use gates::{Gates, MEASURED_RUNS};
+use reduce::{Trials, search};
 
-/// The rate comes from fresh runs, since those that selected the case were the lucky ones.
-const MEASURED_RUNS: usize = 10;
-
-/// A rare failure is measured until it has recurred this often, because a vague rate makes every regression test long.
-const MEASURED_HITS: usize = 7;
-const MAX_MEASURED_RUNS: usize = 40;
+/// After this long, a reliable case is no longer tidied.
+const TIDYING_LIMIT: Duration = Duration::from_secs(90);
 
 const MIN_RECOVERY_LIMIT: Duration = Duration::from_secs(8);
 
@@ -62,7 +60,7 @@ pub struct Shrunk {
     pub kind: String,
     /// The case of the run.
     pub original: Case,
-    /// The smallest case that failed, or else the original.
+    /// The case that proves a fix soonest.
     pub best: Case,
     /// The number of runs.
     pub runs: u64,
@@ -78,6 +76,8 @@ pub struct Shrunk {
     pub bug_report: Option<PathBuf>,
     /// How many runs its regression file needs. `None` if no measured run failed, so that none was written.
     pub required_passes: Option<u32>,
+    /// How long one run of the result takes.
+    pub run_time: Duration,
     /// The command that runs the result.
     pub command: String,
 }
@@ -167,11 +167,13 @@ pub fn shrink(
         best: original.clone(),
         example: None,
         candidates: Vec::new(),
+        gates: Gates::default(),
         verdict,
         coverage: None,
         error: None,
     };
     shrinker.overhead = shrinker.overhead.saturating_sub(shrinker.time_saved());
+    shrinker.gates.accept(&original);
     shrinker.save()?;
     events.note(format_args!(
         "shrinking \"{}\" for up to {}, {} at a time\nfrom {}",
@@ -209,6 +211,7 @@ pub fn shrink(
     let required_passes = shrinker.write_regression(hits, tries);
     let mut shrunk = Shrunk {
         required_passes: None,
+        run_time: shrinker.expected_time(&shrinker.best),
         bug_report: shrinker.save()?.then(|| options.output.with_extension("md")),
         kind: shrinker.kind,
         original,
@@ -289,6 +292,7 @@ struct Shrinker<'a> {
     example: Option<Evidence>,
     /// A failing run of each candidate that had one.
     candidates: Vec<(Case, ScratchRun)>,
+    gates: Gates,
     /// The verdict of the original run.
     verdict: &'a VerdictRecord,
     /// The least coverage of the measured runs that failed.
@@ -443,52 +447,67 @@ impl Shrinker<'_> {
         Some(recurrences)
     }
 
-    /// Runs the best case as often as time allows. Returns the failures, the runs, and the stored run of the first failure.
+    /// Measures the most promising cases as far as time allows, and chooses one. Returns its failures, its runs, and the stored run of its first failure.
     fn measure(&mut self) -> (usize, usize, Option<RunFolder>) {
-        let (best, mut hits, mut tries, mut kept) = (self.best.clone(), 0, 0, None);
-        let wanted = |hits| match (1..MEASURED_HITS).contains(&hits) {
-            true => MAX_MEASURED_RUNS,
-            false => MEASURED_RUNS,
-        };
-        while tries < wanted(hits) && self.error.is_none() && !self.launcher.is_interrupted() {
-            if tries == 0 {
-                self.events.note(format_args!("measuring how often it fails"));
-            } else if self.began.elapsed() + self.expected_time(&best) > self.options.limit {
+        let (smallest, mut failures) = (
+            self.best.clone(),
+            Vec::<(Case, ScratchRun, RequiredCoverage, bool)>::new(),
+        );
+        while self.error.is_none()
+            && !self.launcher.is_interrupted()
+            && let Some(gate) = self.gates.next(self.overhead)
+        {
+            let (case, count) = (gate.case.clone(), self.jobs.min(gate.missing_runs()));
+            if self.gates.best(self.overhead).is_none() {
+                self.events.note("measuring how often it fails");
+            } else if self.began.elapsed() + self.expected_time(&case) > self.options.limit {
+                self.events
+                    .note("out of time; a longer limit gives a surer rate, and so a shorter proof");
                 break;
             }
-            let cases = vec![&best; self.jobs.min(wanted(hits) - tries)];
+            self.best = case.clone();
             let Ok(is_saved) = self.save().map_err(|error| self.error = Some(error)) else {
                 break;
             };
             let runs = match is_saved {
-                true => self.run_batch(
-                    &cases
-                        .iter()
-                        .map(|case| (*case, self.options.output.clone()))
-                        .collect::<Vec<_>>(),
-                ),
-                false => self.try_batch(&cases),
+                true => self.run_batch(&vec![(&case, self.options.output.clone()); count]),
+                false => self.try_batch(&vec![&case; count]),
             };
-            let Some(runs) = runs else { break };
-            tries += runs.len();
-            for scratch in runs.into_iter().flatten() {
-                hits += 1;
-                let evidence = scratch.evidence().ok();
-                if let Some(run) = &evidence {
-                    let covered = RequiredCoverage::of(&scratch.run.verdict, effective_faults(run));
-                    self.coverage
-                        .get_or_insert_with(|| covered.clone())
-                        .include(covered);
-                }
-                if kept.is_none() {
-                    self.example = evidence.or(self.example.take());
-                    // The rerun command of a kept run names its plan file, which has to stay.
-                    let keep = is_saved.then(|| scratch.keep(&self.options.store));
-                    kept = keep.and_then(|kept| kept.map_err(|error| self.error = Some(error)).ok());
+            for run in runs.into_iter().flatten() {
+                self.gates.record(&case, run.is_some(), true);
+                let Some((evidence, scratch)) = run.and_then(|run| Some((run.evidence().ok()?, run))) else {
+                    continue;
+                };
+                let covered = RequiredCoverage::of(&scratch.run.verdict, effective_faults(&evidence));
+                self.example.get_or_insert(evidence);
+                match failures.iter_mut().find(|(other, ..)| *other == case) {
+                    Some((_, first, least, was_saved)) => {
+                        least.include(covered);
+                        if !*was_saved {
+                            (*first, *was_saved) = (scratch, is_saved);
+                        }
+                    }
+                    None => failures.push((case.clone(), scratch, covered, is_saved)),
                 }
             }
         }
-        (hits, tries, kept)
+        let gate = self.gates.best(self.overhead);
+        let score = gate.map(|gate| gate.measured).unwrap_or_default();
+        self.best = gate
+            .filter(|_| score.hits > 0)
+            .map_or(smallest, |gate| gate.case.clone());
+        let kept = failures
+            .into_iter()
+            .find(|(case, ..)| *case == self.best)
+            .and_then(|(_, scratch, coverage, is_saved)| {
+                (self.example, self.coverage) = (scratch.evidence().ok(), Some(coverage));
+                // The rerun command of a kept run names its plan file, which has to stay.
+                is_saved
+                    .then(|| scratch.keep(&self.options.store))?
+                    .map_err(|error| self.error = Some(error))
+                    .ok()
+            });
+        (score.hits, score.tries, kept)
     }
 }
 
@@ -498,15 +517,17 @@ impl Trials for Shrinker<'_> {
     }
 
     fn run(&mut self, cases: &[&Case]) -> Option<Vec<bool>> {
-        let is_small = self.example.is_some() && self.best.fault_ids().len() <= FEW_FAULTS;
         let run = self.expected_time(&self.best) + self.time_saved();
-        let measuring = time_to_measure(run, self.jobs, is_small, self.options.limit);
+        let measuring = (run * MEASURED_RUNS.div_ceil(self.jobs) as u32).min(self.options.limit / 2);
         let batch = cases.iter().map(|case| self.expected_time(case)).max()?;
         if self.error.is_some() || self.began.elapsed() + batch + measuring > self.options.limit {
             return None;
         }
         let runs = self.try_batch(cases)?;
         let recurred = runs.iter().map(Option::is_some).collect();
+        for (case, run) in cases.iter().zip(&runs) {
+            self.gates.record(case, run.is_some(), false);
+        }
         let failed = cases
             .iter()
             .zip(runs)
@@ -515,24 +536,24 @@ impl Trials for Shrinker<'_> {
         Some(recurred)
     }
 
+    fn may_tidy(&self) -> bool {
+        self.began.elapsed() < TIDYING_LIMIT.max(self.options.limit / 10)
+    }
+
     fn accept(&mut self, case: &Case) {
         self.events.note(format_args!("best so far: {}", describe(case)));
         self.best = case.clone();
+        // Random programs may stop reaching the failure when they change.
+        if !case.program.is_empty() {
+            self.gates = Gates::default();
+        }
+        self.gates.accept(case);
         let run = self.candidates.drain(..).find(|(candidate, _)| candidate == case);
         self.example = run.and_then(|(_, run)| run.evidence().ok());
         // A process that is killed leaves its best case so far, but not in place of a finished result.
         if !self.replaces_result {
             self.error = self.save().err();
         }
-    }
-}
-
-/// The part of `limit` that the search leaves for measuring. A small case is worth more than the exact rate of a large one.
-fn time_to_measure(run: Duration, jobs: usize, is_small: bool, limit: Duration) -> Duration {
-    if is_small {
-        (run * MEASURED_RUNS.div_ceil(jobs) as u32).min(limit / 2)
-    } else {
-        run.min(limit / 10)
     }
 }
 
@@ -555,20 +576,4 @@ fn describe(case: &Case) -> String {
 
 fn write_plan(path: &Path, case: &Case) -> Result<()> {
     replace_file(path, plan_json(&case.plan, &case.program)?.as_bytes())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_search_gets_nearly_all_time_until_the_case_is_small() {
-        let seconds = |run, is_small| {
-            time_to_measure(Duration::from_secs(run), 2, is_small, Duration::from_secs(200)).as_secs()
-        };
-        assert_eq!(
-            [seconds(35, false), seconds(35, true), seconds(6, true)],
-            [20, 100, 30]
-        );
-    }
 }

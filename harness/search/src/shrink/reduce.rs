@@ -11,6 +11,11 @@ pub trait Trials {
     /// Runs each case once, and returns whether the failure recurred. `None` ends the search.
     fn run(&mut self, cases: &[&Case]) -> Option<Vec<bool>>;
 
+    /// Whether there is time for changes that only make a reliable case tidier.
+    fn may_tidy(&self) -> bool {
+        true
+    }
+
     /// Called for each case that is the best so far.
     fn accept(&mut self, case: &Case);
 }
@@ -104,18 +109,16 @@ pub fn search(original: &Case, moments: &[Moment], cluster: Cluster, trials: &mu
 /// Tidies a case that fails reliably. Any other case is repeated instead, since tidying would make its failure rarer still.
 fn finish(best: Case, cluster: Cluster, trials: &mut dyn Trials) -> Option<()> {
     let candidates: Vec<Case> = [best.clone()].into_iter().chain(best.aimed(cluster)).collect();
-    let Some(reliable) = race(&candidates, RELIABLE, trials)? else {
+    let Some(mut best) = race(&candidates, RELIABLE, trials)? else {
         return repeat(&best, cluster, trials);
     };
-    let mut best = reliable.clone();
+
     for variants in [Case::shorter, Case::lighter] {
-        while let Some(better) = race(&variants(&best), STRICT, trials)? {
+        while trials.may_tidy()
+            && let Some(better) = race(&variants(&best), STRICT, trials)?
+        {
             best = better;
         }
-    }
-    // One of many variants may have been lucky, and a reliable case is worth more than a tidy one.
-    if best != reliable && race(&[best], RELIABLE, trials)?.is_none() {
-        race(&[reliable], Rule { hits: 1, misses: 2 }, trials)?;
     }
     Some(())
 }

@@ -67,6 +67,13 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         .transpose()?
         .unwrap_or_default();
     let choices = Choices::new(&*environment, base.clone(), &system_file, &events)?;
+    if let Some(mistake) = choices
+        .workloads
+        .iter()
+        .find_map(|name| perjury_clients::preview::find_mistake(&system_file, Some(name)))
+    {
+        return Err(CommandError::usage(mistake));
+    }
     let limit = args.limit.or(args.runs.is_none().then_some(DEFAULT_LIMIT));
     let shard = args.part.shard.unwrap_or(Shard::WHOLE);
     let hunt = Hunt {

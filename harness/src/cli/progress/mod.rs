@@ -1,14 +1,17 @@
 //! The progress display of a running test: live lines on a terminal, plain lines without one. Everything goes to
 //! standard error; standard output is for data.
 
+mod estimate;
 mod statistics;
 
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use perjury_results::TestRecord;
 use perjury_runner::{Notice, Phase};
 
+use estimate::Estimate;
 pub use statistics::LiveStatistics;
 
 /// How often live lines are drawn.
@@ -23,7 +26,7 @@ pub struct ProgressDisplay {
     tally: LiveStatistics,
     show: Show,
     drawn_at: Instant,
-    limit: Duration,
+    estimate: Estimate,
 }
 
 #[derive(Debug)]
@@ -37,13 +40,13 @@ enum Show {
 }
 
 impl ProgressDisplay {
-    /// `limit` is the length of the main phase; `quiet` shows nothing.
-    pub fn new(limit: Duration, quiet: bool) -> Self {
+    /// `quiet` shows nothing.
+    pub fn new(record: &TestRecord, quiet: bool) -> Self {
         let show = if quiet {
             Show::Quiet
         } else if std::io::stderr().is_terminal() {
             let target = ProgressDrawTarget::stderr_with_hz(10);
-            let bar = ProgressBar::with_draw_target(Some(limit.as_millis() as u64), target);
+            let bar = ProgressBar::with_draw_target(Some(record.time_limit_ms), target);
             let style = ProgressStyle::with_template("{wide_bar:.cyan/dim} {prefix}\n{msg}")
                 .expect("the template is well-formed")
                 .progress_chars("━╸─");
@@ -56,13 +59,17 @@ impl ProgressDisplay {
             tally: LiveStatistics::default(),
             show,
             drawn_at: Instant::now(),
-            limit,
+            estimate: Estimate::of(record),
         }
     }
 
     /// Takes the next notice.
     pub fn on_notice(&mut self, notice: &Notice) {
         let told = self.tally.count_notice(notice);
+        let into = self.tally.time_in_main(self.estimate.limit);
+        if let Notice::Fault(fault) = notice {
+            self.estimate.on_fault(fault.id, into);
+        }
         match &self.show {
             Show::Quiet => return,
             Show::Live(bar) => {
@@ -72,13 +79,14 @@ impl ProgressDisplay {
                 if self.drawn_at.elapsed() < DRAW_EVERY {
                     return;
                 }
-                let into = self.tally.time_in_main(self.limit);
+                let total = self.estimate.total(into);
+                bar.set_length(total.as_millis() as u64);
                 bar.set_position(into.as_millis() as u64);
                 bar.set_prefix(format!(
                     "{} {}/{} s",
                     self.tally.phase(),
                     into.as_secs(),
-                    self.limit.as_secs()
+                    total.as_secs()
                 ));
                 bar.set_message(self.tally.lines().join("\n"));
                 self.drawn_at = Instant::now();
@@ -104,6 +112,14 @@ impl ProgressDisplay {
             }
         ) {
             self.finish();
+        }
+    }
+
+    /// Prints a line above the live ones.
+    pub fn print(&self, line: &str) {
+        match &self.show {
+            Show::Live(bar) => bar.suspend(|| say!("{line}")),
+            _ => say!("{line}"),
         }
     }
 

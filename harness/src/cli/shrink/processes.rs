@@ -157,8 +157,9 @@ fn report(shrunk: &Shrunk, original: &Evidence, options: &Options, as_json: bool
             let file = options.regression.display().to_string();
             lines.push(format!("regression file: {file}"));
             lines.push(format!(
-                "prove a fix in {}: {} {}",
+                "prove a fix in {} (about {}): {} {}",
                 plural(passes.into(), "run"),
+                regression::describe_wait(shrunk.run_time * passes),
                 program_invocation("regress"),
                 shell_quote(&file)
             ));

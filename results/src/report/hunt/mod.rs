@@ -60,8 +60,11 @@ struct Page<'r> {
 }
 
 /// A [`RunGroup`] as the page shows it.
+#[derive(Clone)]
 struct Group {
     kind: String,
+    faults: Option<String>,
+    is_related: bool,
     runs: u64,
     /// Whether there was a previous hunt, and it did not find this kind.
     is_new: bool,
@@ -81,7 +84,9 @@ struct Group {
 /// If the template cannot be rendered. That is a bug; no input can cause it.
 pub fn render(folder: &HuntFolder, record: &HuntRecord, location: Location) -> Result<String, StoreError> {
     let build = |group: &RunGroup| Group {
-        kind: text(&group.kind),
+        kind: text(group.traits.title.as_ref().unwrap_or(&group.kind)),
+        faults: group.traits.describe_faults(),
+        is_related: group.is_related,
         runs: group.runs,
         is_new: false,
         crash: group.crash.map(|crash| crash.describe()),
@@ -116,7 +121,9 @@ pub fn render(folder: &HuntFolder, record: &HuntRecord, location: Location) -> R
     }
     let mut undecided: Vec<_> = record.unknown.iter().map(build).collect();
     for groups in [&mut findings, &mut known, &mut undecided] {
-        groups.sort_by_key(|group| Reverse((group.is_new, group.runs)));
+        let mut bugs = Vec::from_iter(groups.chunk_by(|_, next| next.is_related));
+        bugs.sort_by_key(|bug| Reverse(bug.iter().map(|group| (group.is_new, group.runs)).max()));
+        *groups = bugs.concat();
     }
     if let Some(errors) = &record.harness_errors {
         undecided.insert(

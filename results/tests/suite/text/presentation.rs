@@ -119,6 +119,7 @@ fn checker_internals_are_shown_only_on_request() {
         assert!(!text.contains("some-method"), "{text}");
     }
     let options = SummaryOptions {
+        is_brief: false,
         verbose: true,
         colour: false,
     };

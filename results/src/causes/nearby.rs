@@ -8,6 +8,15 @@ use crate::words;
 
 const MAX_FAULTS: usize = 5;
 const MAX_FAULT_CHARS: usize = 120;
+const AFTERMATH_NS: u64 = 3_000_000_000;
+
+/// The fault that ended shortly before a time, unless another was active then.
+pub(crate) fn preceding_fault(evidence: &Evidence, at: u64) -> Option<&FaultRecord> {
+    let recent = evidence.faults_during(at.saturating_sub(AFTERMATH_NS), at);
+    recent
+        .max_by_key(|fault| fault.healed_at.unwrap_or(u64::MAX))
+        .filter(|fault| fault.healed_at.is_some_and(|end| end < at))
+}
 
 /// The faults during the first counterexample or at the first crash, as in the report's sequence of events. If there were none,
 /// the last one before it.
@@ -46,7 +55,13 @@ pub(crate) fn describe(evidence: &Evidence) -> Option<String> {
     let mut named: Vec<String> = faults.iter().map(|fault| describe_period(fault)).collect();
     let noun = if named.len() == 1 { "Fault" } else { "Faults" };
     named.extend((omitted > 0).then(|| format!("{omitted} more")));
-    Some(format!("{noun} during the {what}: {}.", named.join("; ")))
+    let before = preceding_fault(evidence, from)
+        .map(|fault| format!("Last fault before the {what}: {}. ", describe_period(fault)));
+    Some(format!(
+        "{}{noun} during the {what}: {}.",
+        before.unwrap_or_default(),
+        named.join("; ")
+    ))
 }
 
 fn describe_period(fault: &FaultRecord) -> String {

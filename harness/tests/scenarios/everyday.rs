@@ -1,0 +1,100 @@
+//! Scenarios for what a user types and reads every day.
+
+use std::fs;
+
+use libtest_mimic::{Failed, Trial};
+
+use crate::needs::Need::Python;
+use crate::plans::{kill, plan};
+use crate::sandbox::Sandbox;
+use crate::scenario;
+
+const USAGE: i32 = 254;
+
+const FILE: &str = r#"[client]
+read = "GET /{{ key }}"
+write = "PUT /{{ key }}/{{ value }}"
+[node]
+count = 1
+cwd = "{{ data }}"
+start = "python3 kv.py {{ http.listen.port }}"
+"#;
+
+/// Keeps its data in memory.
+const STORE: &str = r#"import http.server, sys
+data = {}
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        _, key, *value = self.path.split("/")
+        data.update({key: one for one in value})
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(data.get(key, "null").encode())
+    do_PUT = do_GET
+http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+"#;
+
+pub fn trials() -> Vec<Trial> {
+    vec![
+        scenario("everyday::failure", &[Python], failure),
+        scenario("everyday::usage", &[Python], usage),
+    ]
+}
+
+fn prepare(sandbox: &Sandbox) -> Result<(), Failed> {
+    fs::write(sandbox.path("kv.toml"), FILE)?;
+    Ok(fs::write(sandbox.path("kv.py"), STORE)?)
+}
+
+fn failure(sandbox: &Sandbox) -> Result<(), Failed> {
+    prepare(sandbox)?;
+    fs::write(sandbox.path("plan.json"), plan([(2000, 2100, kill("n1"))]))?;
+    let test = "test kv.toml --for 5 --rate 80 -c 2 --store runs";
+    let build = || {
+        fs::read_to_string(sandbox.path("runs/latest/test.json")).map(|text| {
+            serde_json::from_str::<serde_json::Value>(&text).unwrap()["description"]["build"].to_string()
+        })
+    };
+    sandbox.perjury(&format!("{test} --plan plan.json"))?.expect(
+        1,
+        &[r"INVALID.*\n.*before kill n1.*\n(.*\n){5,13}  next .* shrink \w+ --store runs\n"],
+    )?;
+    sandbox.perjury("show --store runs")?.expect(0, &["recovery  "])?;
+    assert!(fs::read_to_string(sandbox.path("runs/.gitignore"))?.starts_with("*\n"));
+    let first = build()?;
+    sandbox.edit(
+        "kv.py",
+        "in value}",
+        "in value if int(one) < 40 or key not in data}",
+    )?;
+    sandbox
+        .perjury(test)?
+        .expect(1, &["(?s)anomaly seen on k.*clients stop"])?;
+    assert_ne!(first, build()?);
+    Ok(())
+}
+
+fn usage(sandbox: &Sandbox) -> Result<(), Failed> {
+    prepare(sandbox)?;
+    for (command, code, pattern) in [
+        ("cluster kv.toml --for 0.1", 0, "n1 http="),
+        ("try --system kv.toml --for 0", 2, "ended the checks early"),
+        ("hunt missing.toml --for 5", USAGE, "missing.toml"),
+        ("test kv.toml --system raft", USAGE, "already names"),
+        (
+            "test --env sim -t 2s",
+            0,
+            "(?s)such as [a-z]+.toml.*VALID.*of the bundled raft",
+        ),
+    ] {
+        sandbox.perjury(command)?.expect(code, &[pattern])?;
+    }
+    sandbox.edit("kv.toml", "kv.py", "-m kv")?;
+    sandbox
+        .perjury("try kv.toml")?
+        .expect(USAGE, &["env.PYTHONPATH"])?;
+    sandbox.edit("kv.toml", "value", "value.id ~ process")?;
+    ["try kv.toml", "test kv.toml", "hunt kv.toml"]
+        .iter()
+        .try_for_each(|command| sandbox.perjury(command)?.expect(USAGE, &["kv.toml:3: `write`"]))
+}

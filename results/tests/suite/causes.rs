@@ -1,0 +1,146 @@
+//! Summaries name what the failures of a run share, and nothing if they share nothing.
+
+use std::collections::BTreeMap;
+
+use perjury_checker::models::Cell;
+use perjury_checker::{anomaly, formats, linearizability};
+use perjury_results::{Evidence, NodeLog, RunOutcome, console, report};
+use serde_json::json;
+
+use crate::samples::{Dice, SECOND, Sample, run};
+use crate::stored::edit;
+
+const WRITES: u64 = 400;
+const STEP: u64 = SECOND / 20;
+
+/// Three nodes take turns to write one key each, which is read in the end. A partition lasts from 4 s to 5 s, and from 12 s to 13 s.
+fn run_with(mut read: impl FnMut(u64) -> Option<u64>) -> Evidence {
+    let mut text = String::new();
+    for step in 0..2 * WRITES {
+        let (number, node) = (step % WRITES, format!("n{}", step % 3 + 1));
+        let (f, values) = if step < WRITES {
+            ("write", [Some(number); 2])
+        } else {
+            ("read", [None, read(number)])
+        };
+        for ((kind, offset), value) in [("invoke", 1_000), ("ok", 2_000)].into_iter().zip(values) {
+            let event = json!({"time": step * STEP + offset, "process": 0, "node": node, "type": kind, "f": f, "key": format!("k{number}"), "value": value});
+            text += &format!("{event}\n");
+        }
+    }
+    let mut evidence = run(&Sample::default());
+    evidence.history = formats::read(text.as_bytes(), None).unwrap().history;
+    let partition = evidence.faults[0].clone();
+    evidence.faults = [4, 12]
+        .map(|second| perjury_verdict::FaultRecord {
+            id: second as u32,
+            injected_at: Some(second * SECOND),
+            healed_at: Some((second + 1) * SECOND),
+            ..partition.clone()
+        })
+        .into();
+    let found = linearizability::classify(&evidence.history, &Cell::key_value(), &Default::default());
+    edit(&mut evidence.verdict, |verdict| {
+        verdict.outcome = RunOutcome::Invalid;
+        (verdict.findings, verdict.anomalies) = anomaly::unzip(vec![found]);
+        for one in verdict
+            .anomalies
+            .iter_mut()
+            .filter(|one| one.kind == anomaly::AnomalyKind::StaleRead)
+        {
+            one.kind = anomaly::AnomalyKind::LostWrite;
+        }
+    });
+    evidence.logs.clear();
+    evidence.with_client_names()
+}
+
+fn losing(mut is_lost: impl FnMut(u64) -> bool) -> Evidence {
+    run_with(|number| (!is_lost(number)).then_some(number))
+}
+
+/// The summary if n2 logs a line during each write.
+fn summary(mut evidence: Evidence, line_of: impl Fn(u64) -> String) -> String {
+    let (folder, mut text, mut times) = (tempfile::tempdir().unwrap(), String::new(), BTreeMap::new());
+    for number in 0..WRITES {
+        text += &format!("2027-01-02T03:04:05.{number}Z {}\n", line_of(number));
+        times.insert(text.len(), number * STEP + 1_500);
+    }
+    let path = folder.path().join("n2.log");
+    std::fs::write(&path, text).unwrap();
+    std::fs::write(
+        path.with_extension("times"),
+        String::from_iter(times.iter().map(|(length, at)| format!("{length} {at}\n"))),
+    )
+    .unwrap();
+    evidence.logs = vec![NodeLog {
+        node: "n2".to_owned(),
+        path: Some(path),
+        ..NodeLog::default()
+    }];
+    console::render_summary(&evidence, None, false)
+}
+
+fn routine(number: u64) -> String {
+    ["applied", "flushed", "applied", "sent", "heartbeat"][number as usize % 5].to_owned()
+}
+
+#[test]
+fn losses_are_related_to_a_fault() {
+    for (lost, relation) in [
+        (100..110, "within 0.5 s after the end of"),
+        (80..100, "during"),
+        (76..80, "within 0.2 s before"),
+    ] {
+        let evidence = losing(|number| lost.contains(&(number % 160)) && number < 320);
+        let clue = format!(
+            "All {} lost writes were acknowledged {relation} one of 2 partition faults",
+            2 * lost.count()
+        );
+        assert!(report::render(&evidence).unwrap().contains(&clue));
+        let text = summary(evidence, routine);
+        assert!(
+            text.lines().nth(1).unwrap().contains(&clue)
+                && !text.contains("burst")
+                && !text.contains("logged"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn losses_are_related_to_a_node_and_a_log_line() {
+    let is_lost = |number: u64| number % 36 == 1;
+    let text = summary(losing(is_lost), |number| {
+        if is_lost(number) || number == 9 {
+            format!("Truncated after index {number}")
+        } else {
+            routine(number)
+        }
+    });
+    for clue in [
+        "n2 logged `Truncated after index #` around all 12 lost writes, against 1 of 388 others.",
+        "All 12 lost writes were acknowledged by n2, against 121 of 388 others.",
+    ] {
+        assert!(text.contains(clue), "{text}");
+    }
+}
+
+#[test]
+fn random_losses_have_no_cause() {
+    let has_clue = |seed: &u64| {
+        let mut dice = Dice::new(*seed);
+        let lost = Vec::from_iter((0..=seed % 12).map(|_| dice.below(WRITES)));
+        summary(losing(|number| lost.contains(&number)), routine).contains(", against ")
+    };
+    assert!((1..=40).filter(has_clue).count() <= 1);
+}
+
+#[test]
+fn a_value_of_another_key_names_its_write() {
+    let text = summary(
+        run_with(|number| Some(if number == 9 { 20 } else { number })),
+        routine,
+    );
+    assert!(text.contains("wrote it to k20 at 1.000 s (#40)"), "{text}");
+}
