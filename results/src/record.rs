@@ -142,7 +142,7 @@ pub struct SystemFileRecord {
     /// The version that the system reported, if the file says how to ask for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// A hash of the programs and other files that `start` names.
+    /// A hash of the programs and other files that `init` and `start` name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<String>,
     /// The requested network: `namespaces`, `proxies` or `loopback`; `None` to choose one that supports the faults.

@@ -111,7 +111,7 @@ fn find_program(system_file: &SystemFile, program: &str) -> Option<PathBuf> {
         .find(|path| path.is_file())
 }
 
-/// The programs and other files that `start` names; for other hosts, the files in `copy`.
+/// The programs and other files that `init` and `start` name; for other hosts, the files in `copy`.
 pub(crate) fn started_files(system_file: &SystemFile) -> Vec<PathBuf> {
     let mut files = Vec::from_iter(
         system_file
@@ -123,12 +123,19 @@ pub(crate) fn started_files(system_file: &SystemFile) -> Vec<PathBuf> {
     let layout = Layout::placeholder(system_file, Path::new(DATA))
         .ok()
         .filter(|_| !system_file.is_remote());
-    for (index, group) in system_file.groups.iter().enumerate() {
+    let groups = system_file.groups.iter().enumerate();
+    let commands = groups.flat_map(|(index, group)| {
+        group
+            .init
+            .iter()
+            .chain([&group.start])
+            .map(move |command| (index, group, command))
+    });
+    for (index, group, command) in commands {
         let words = layout.as_ref().and_then(|layout| {
             let process = layout.processes.iter().find(|process| process.group == index)?;
             split_command(
-                &group
-                    .start
+                &command
                     .template
                     .fill(&layout.build_context(system_file, process))
                     .ok()?,

@@ -25,7 +25,7 @@ pub(crate) fn clues(evidence: &Evidence) -> Vec<String> {
     );
     // A restart repeats the history of its recording, but not the logs.
     if let Some(crashes) = &evidence.crashes {
-        clues.extend(crash::describe(crashes, witness, groups.first()));
+        clues.extend(crash::describe(crashes, groups.first()));
         return clues;
     }
     let explanations = groups.iter().map(|victims| {

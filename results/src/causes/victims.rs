@@ -103,7 +103,7 @@ impl<'e> KeyHistory<'e> {
         ends
     }
 
-    /// A write is lost if it is missing from each node's last read. Reads before the event `quiet_from` count only if there is no later one.
+    /// A write is lost if it is missing from each node's last read after the event `quiet_from`. An earlier read may only have been stale.
     fn label_losses(&self, quiet_from: u64, labels: &mut Vec<Label<'e>>) {
         let finals = self
             .reads
@@ -117,6 +117,11 @@ impl<'e> KeyHistory<'e> {
         {
             self.label_by(read, state, &mut all);
         }
+        let has_final_read = self
+            .reads
+            .last()
+            .is_some_and(|(read, _)| read.invoked.index > quiet_from);
+        all.retain(|(_, is_lost)| has_final_read || !is_lost);
         all.sort_by_key(|(write, _)| write.invoked.index);
         let by_write = all.chunk_by(|a, b| a.0.id == b.0.id);
         labels.extend(by_write.map(|same| {

@@ -137,6 +137,27 @@ fn random_losses_have_no_cause() {
 }
 
 #[test]
+fn a_loss_is_related_to_its_crash_state() {
+    let operation = |fate| json!({"at_ns": 9 * STEP + 1_500, "action": "write", "path": "log", "fate": fate, "omitted_before": 0});
+    for (step, fates, expected) in [
+        (10, &["lost"][..], [true, false]),
+        (10, &["synced", "lost"], [false, false]),
+        (5, &[], [false, true]),
+    ] {
+        let mut evidence = losing(|number| number == 9);
+        let disk = json!({"name": "n1", "operations": Vec::from_iter(fates.iter().map(operation)), "lost_data": [], "lost_names": []});
+        let crashes = json!({"schema": 1, "found_by": "", "repeats": [2, 2], "crashes": [{"at_ns": step * STEP, "kind": "lose-data", "disks": [disk]}]});
+        evidence.crashes = serde_json::from_value(crashes).unwrap();
+        let text = summary(evidence, routine);
+        assert_eq!(
+            ["before it was synced", "may not matter"].map(|clue| text.contains(clue)),
+            expected,
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn a_value_of_another_key_names_its_write() {
     let text = summary(
         run_with(|number| Some(if number == 9 { 20 } else { number })),
