@@ -56,14 +56,30 @@ pub fn find_mistake(system_file: &SystemFile, workload: Option<&str>) -> Option<
             && system_file.modelled(f).is_none()
             && system_file.clients.create.is_none()
     };
+    let own = Value::from(Serde(json!({"key": "k1", SIZE_VARIABLE: 0})));
+    let rest = json!({"name": "n1", "index": 1, "process": 1, "sequence": 1, ABORT: false, PAUSE_MS: 0});
+    let common = context! { ..own, ..system_file.settings_context(), ..Value::from(Serde(rest)) };
     samples.iter().find_map(|(functions, arguments)| {
-        let context = context! { ..Value::from(Serde(arguments)), ..Value::from(Serde(json!({"key": "k1", SIZE_VARIABLE: 0}))), ..system_file.settings_context(), ..Value::from(Serde(json!({"name": "n1", "index": 1, "process": 1, "sequence": 1, ABORT: false, PAUSE_MS: 0}))) };
-let has_sample = |name: &String| context.get_attr(name.split('.').next().unwrap_or_default()).is_ok_and(|value| !value.is_undefined());
-        let texts = functions.iter().filter(is_used).flat_map(|f| requests(system_file, f)).flat_map(RequestTemplate::templates);
-        texts.filter(|text| text.template.names().iter().all(has_sample)).find_map(|text| {
-            let why = text.template.fill(&context).err()?;
-            Some(system_file.problem_at(Some(text.line), format!("`{}` cannot be rendered: {why}", text.key)))
-        })
+        let context = context! { ..Value::from(Serde(arguments)), ..common.clone() };
+        let has_sample = |name: &String| {
+            context
+                .get_attr(name.split('.').next().unwrap_or_default())
+                .is_ok_and(|value| !value.is_undefined())
+        };
+        let texts = functions
+            .iter()
+            .filter(is_used)
+            .flat_map(|f| requests(system_file, f))
+            .flat_map(RequestTemplate::templates);
+        texts
+            .filter(|text| text.template.names().iter().all(has_sample))
+            .find_map(|text| {
+                let why = text.template.fill(&context).err()?;
+                Some(system_file.problem_at(
+                    Some(text.line),
+                    format!("`{}` cannot be rendered: {why}", text.key),
+                ))
+            })
     })
 }
 

@@ -548,11 +548,11 @@ impl Programs {
                  port and {{{{ {port}.listen.host }}}} as the address in `start`, or name the port under [node]: ports.{port} = 8080"
             );
         }
-        if !last.is_empty() {
-            text += &format!("\nits last output:\n{last}");
-        }
         if program.starts == 1 && last.contains("No module named") {
             text += "\nhint: install the module; if it is beside the system file, add under [node]: env.PYTHONPATH = \"{{ folder }}\"";
+        }
+        if !last.is_empty() {
+            text += &format!("\nits last output:\n{last}");
         }
         text
     }

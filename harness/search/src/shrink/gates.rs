@@ -6,7 +6,7 @@ use perjury_verdict::regression::Rate;
 
 use super::Case;
 
-/// The rate comes from fresh runs, since those that selected the case were the lucky ones.
+/// The rate comes from fresh runs, since those of the search were the lucky ones.
 pub(super) const MEASURED_RUNS: usize = 10;
 
 /// A rare failure is measured until it has recurred this often, because a vague rate makes every regression test long.
