@@ -29,7 +29,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         data.update({key: one for one in value})
         self.send_response(200)
         self.end_headers()
-        self.wfile.write(data.get(key, "null").encode())
+        self.wfile.write(b"" if value else data.get(key, "null").encode())
     do_PUT = do_GET
 http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
 "#;
