@@ -46,7 +46,7 @@ pub(super) struct Contrast<'e> {
     samples: [Vec<&'e Operation>; 2],
 }
 
-/// An irrational stride does not resonate with clients that take turns.
+/// An irrational stride avoids aliasing with round-robin clients.
 fn sample<'e>(all: &[&'e Operation], size: usize) -> Vec<&'e Operation> {
     let pick = |at: usize| all[((at as f64 * std::f64::consts::SQRT_2).fract() * all.len() as f64) as usize];
     if all.len() <= size {
@@ -97,7 +97,7 @@ impl<'e> Contrast<'e> {
         Some(bad * (term(share, pooled) + term(1.0 - share, 1.0 - pooled)))
     }
 
-    /// The strongest feature, if it is significant among so many. The first of equals wins.
+    /// The strongest feature, if it is significant after a Bonferroni correction. Ties go to the first.
     pub fn best<F>(&self, features: Vec<F>, has: impl Fn(&F, &Operation) -> bool) -> Option<Match<F>> {
         let required = (features.len() as f64 / SIGNIFICANCE).ln();
         let scored = features

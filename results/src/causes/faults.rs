@@ -21,7 +21,7 @@ const IN_FLIGHT_NS: i64 = 20_000_000;
 #[derive(Clone, Copy)]
 enum Relation {
     During,
-    /// Within so many milliseconds of its end.
+    /// Up to N milliseconds after the fault's end.
     After(i64),
     DuringOrAfter(i64),
     Before(i64),
