@@ -238,8 +238,9 @@ impl<'a> Steps<'a> {
 
     fn write(&mut self, key: &'a Value, value: &Value) {
         let is_certain = match self.known.get(key) {
-            _ if *value != Value::Nil || self.is_serial => true,
+            _ if *value != Value::Nil => true,
             Some(Known::Absent) if self.has_stable_rows && self.forbids_phantoms => return,
+            _ if self.is_serial => true,
             Some(Known::Present) => self.has_stable_rows,
             known => known == Some(&Known::Written),
         };

@@ -368,3 +368,13 @@ fn empty_scans_cover_nothing() {
     };
     assert_eq!([json!([]), json!([[1, 1]])].map(has_gap), [true, false]);
 }
+
+#[test]
+fn the_delete_of_an_absent_key_does_not_turn_a_phantom_into_a_conflict() {
+    let history = history_of(&json!([
+        [["scan", [0, 9], []], ["w", 1, 1]],
+        [["scan", [0, 9], []], ["delete", 1], ["w", 2, 1]]
+    ]));
+    let found = check(&history, level("serializable"), &Default::default());
+    assert_eq!(found.kind(), Some(AnomalyKind::G2), "{}", found.sentence);
+}
