@@ -172,6 +172,13 @@ pub enum Rerun {
 }
 
 impl TestSpec {
+    /// Removes the options that only say how faults are generated.
+    pub fn clear_fault_options(&mut self) {
+        (self.interval, self.fault_target, self.fault_role) = (None, None, None);
+        self.failpoints.clear();
+        (self.overlap, self.crash_states) = (false, None);
+    }
+
     /// A test without faults, with the default options.
     pub fn new(target: Target, seed: u64) -> Self {
         TestSpec {

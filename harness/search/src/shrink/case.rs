@@ -19,6 +19,9 @@ const MIN_GAP_MS: u64 = 2_000;
 
 const TRIMMED_WAIT_MS: u64 = 5_000;
 
+/// Most stores fail over within one of these times.
+const FAULT_CAPS_MS: [u64; 3] = [4_000, 8_000, 16_000];
+
 /// The most faults of a plan that visits every node.
 const MAX_ROTATED_FAULTS: usize = 12;
 
@@ -242,6 +245,40 @@ impl Case {
         case.time_limit_ms -=
             before_ms + excess(self.time_limit_ms - self.plan.steps.last().map_or(0, |step| step.at_ms));
         (case != *self).then_some(case)
+    }
+
+    /// With another time between each two steps, from the former one and whether a fault is active.
+    fn retimed(&self, new_gap: impl Fn(u64, bool) -> u64) -> Self {
+        let (mut case, mut active, mut previous_ms, mut now_ms) = (self.clone(), 0, 0, 0);
+        for step in &mut case.plan.steps {
+            now_ms += new_gap(step.at_ms - previous_ms, active > 0);
+            active += if step.what == StepKind::Heal { -1 } else { 1 };
+            previous_ms = std::mem::replace(&mut step.at_ms, now_ms);
+        }
+        case.time_limit_ms =
+            MIN_TIME_LIMIT_MS.max(now_ms + new_gap(self.time_limit_ms - previous_ms, active > 0));
+        case
+    }
+
+    /// Whether it has faults, and only the plan decides how long they take.
+    fn has_timed_faults(&self) -> bool {
+        !self.plan.steps.is_empty() && self.points().is_empty()
+    }
+
+    /// Much shorter variants, the shortest first. Every later run gains from one, and a miss costs little.
+    pub(super) fn capped(&self) -> Vec<Self> {
+        let cap = |cap_ms: u64| {
+            self.retimed(|gap_ms, is_active| gap_ms.min(if is_active { cap_ms } else { cap_ms / 2 }))
+        };
+        let mut cases = Vec::from(FAULT_CAPS_MS.map(cap));
+        cases.retain(|case| self.has_timed_faults() && 4 * case.time_limit_ms <= 3 * self.time_limit_ms);
+        cases
+    }
+
+    /// With faults of twice the length, for a failover that only sometimes fits into them.
+    pub(super) fn stretched(&self) -> Option<Self> {
+        self.has_timed_faults()
+            .then(|| self.retimed(|gap_ms, is_active| if is_active { 2 * gap_ms } else { gap_ms }))
     }
 
     /// Without the faults that begin after a moment.

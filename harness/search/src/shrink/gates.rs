@@ -6,7 +6,7 @@ use perjury_verdict::regression::Rate;
 
 use super::Case;
 
-/// The rate comes from fresh runs, since those of the search were the lucky ones.
+/// The rate comes from the runs after a case was accepted, since the earlier ones were the lucky ones.
 pub(super) const MEASURED_RUNS: usize = 10;
 
 /// A rare failure is measured until it has recurred this often, because a vague rate makes every regression test long.
@@ -34,7 +34,7 @@ impl Score {
 
 pub(super) struct Gate {
     pub case: Case,
-    /// The runs of the search, which only guide the choice.
+    /// The other runs, which only guide the choice.
     searched: Score,
     pub measured: Score,
     is_accepted: bool,
@@ -99,15 +99,18 @@ impl Gates {
         self.0[..=index].rotate_right(1);
     }
 
-    pub fn record(&mut self, case: &Case, has_failed: bool, is_measurement: bool) {
+    /// Returns whether the run measures the rate. For that, it needs the options that a regression file would have.
+    pub fn record(&mut self, case: &Case, has_failed: bool, has_final_options: bool) -> bool {
         let index = self.index_of(case);
         let gate = &mut self.0[index];
+        let is_measurement = gate.is_accepted && has_final_options;
         if is_measurement {
             &mut gate.measured
         } else {
             &mut gate.searched
         }
         .add(has_failed);
+        is_measurement
     }
 
     /// The most promising case, unless it has been measured.
@@ -129,6 +132,18 @@ impl Gates {
 mod tests {
     use super::*;
     use crate::shrink::case::tests::generated;
+
+    #[test]
+    fn only_the_runs_after_its_acceptance_measure_a_case() {
+        let (mut gates, case) = (Gates::default(), generated(1));
+        gates.record(&case, true, true);
+        gates.accept(&case);
+        for (has_failed, has_final_options) in [(true, true), (false, true), (true, false)] {
+            gates.record(&case, has_failed, has_final_options);
+        }
+        let rate = gates.best(Duration::ZERO).unwrap().measured.rate();
+        assert_eq!(rate, Some(Rate { failures: 1, runs: 2 }));
+    }
 
     #[test]
     fn a_short_case_wins_unless_it_fails_too_rarely() {

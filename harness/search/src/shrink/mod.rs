@@ -2,6 +2,7 @@
 
 mod aim;
 mod case;
+mod failed_runs;
 mod gates;
 mod program;
 mod reduce;
@@ -14,7 +15,7 @@ use perjury_nemesis::faults::failpoint::describe_points;
 use perjury_results::{
     Evidence, RunFolder, RunOutcome, RunStore, TestRecord, VerdictRecord, bug_report, plural,
 };
-use perjury_verdict::regression::{Rate, RequiredCoverage, loses_coverage};
+use perjury_verdict::regression::{RequiredCoverage, loses_coverage};
 
 use crate::files::{plan_json, replace_file};
 use crate::hidden;
@@ -23,11 +24,12 @@ use crate::regression::{RegressionFile, effective_faults};
 use aim::Cluster;
 pub use case::Case;
 use case::Moment;
-use gates::{Gates, MEASURED_RUNS};
+use failed_runs::{FailedRun, FailedRuns};
+use gates::{Gates, MEASURED_RUNS, Score};
 use reduce::{Trials, search};
 
-/// After this long, a reliable case is no longer tidied.
-const TIDYING_LIMIT: Duration = Duration::from_secs(90);
+/// A reliable case is tidied only if the result can be measured within this time.
+const TIDYING_LIMIT: Duration = Duration::from_secs(150);
 
 const MIN_RECOVERY_LIMIT: Duration = Duration::from_secs(8);
 
@@ -100,9 +102,7 @@ pub fn failure_kind(evidence: &Evidence) -> Option<String> {
 /// The run's spec without the options that generate faults. It has no credentials.
 pub fn base_spec(test: &TestRecord) -> Option<TestSpec> {
     let mut spec = TestSpec::of_record(test)?;
-    (spec.interval, spec.fault_target, spec.fault_role) = (None, None, None);
-    spec.failpoints.clear();
-    (spec.overlap, spec.crash_states) = (false, None);
+    spec.clear_fault_options();
     // The default depends on the number of keys, which shrinking changes, and runs of earlier versions had none.
     if test.system_file.is_some() && matches!(&*test.workload, "register" | "cas") {
         spec.load.fresh_keys = test.load.fresh_keys.or(Some(false));
@@ -166,7 +166,8 @@ pub fn shrink(
         replaces_result: options.output.is_file(),
         best: original.clone(),
         example: None,
-        candidates: Vec::new(),
+        failed: FailedRuns::default(),
+        saved: None,
         gates: Gates::default(),
         verdict,
         coverage: None,
@@ -195,7 +196,8 @@ pub fn shrink(
     }
     shrinker.overhead += shrinker.time_saved();
     shrinker.short_recovery = None;
-    let (hits, tries, kept) = shrinker.measure();
+    shrinker.measure();
+    let (score, kept) = shrinker.choose();
     match shrinker.error.take() {
         // The exit code of a run that could not be stored is not that of shrinking.
         Some(Error::Unkept { problem, .. }) if shrinker.example.is_none() => {
@@ -208,7 +210,7 @@ pub fn shrink(
     let seed = shrinker.example.as_ref().unwrap_or(evidence).test.seed;
     let [command, portable_command] = [&options.output, Path::new("plan.json")]
         .map(|plan| shrinker.spec(&shrinker.best, plan, seed).command());
-    let required_passes = shrinker.write_regression(hits, tries);
+    let required_passes = shrinker.write_regression(score);
     let mut shrunk = Shrunk {
         required_passes: None,
         run_time: shrinker.expected_time(&shrinker.best),
@@ -217,8 +219,8 @@ pub fn shrink(
         original,
         best: shrinker.best,
         runs: shrinker.runs,
-        tries,
-        hits,
+        tries: score.tries,
+        hits: score.hits,
         example: shrinker.example,
         kept,
         command,
@@ -290,8 +292,9 @@ struct Shrinker<'a> {
     best: Case,
     /// A failing run of the best case.
     example: Option<Evidence>,
-    /// A failing run of each candidate that had one.
-    candidates: Vec<(Case, ScratchRun)>,
+    failed: FailedRuns,
+    /// The case in the output file.
+    saved: Option<Case>,
     gates: Gates,
     /// The verdict of the original run.
     verdict: &'a VerdictRecord,
@@ -316,30 +319,28 @@ impl Shrinker<'_> {
     }
 
     /// Writes the best case to the output file, unless that would replace an earlier result by a case that never failed.
-    fn save(&self) -> Result<bool> {
+    fn save(&mut self) -> Result<bool> {
         let may_write = self.example.is_some() || !self.replaces_result;
         if may_write {
             write_plan(&self.options.output, &self.best)?;
+            self.saved = Some(self.best.clone());
         }
         Ok(may_write)
     }
 
     /// Writes the regression file if a measured run failed, and returns how many passes it needs.
-    fn write_regression(&self, hits: usize, tries: usize) -> Result<Option<u32>> {
+    fn write_regression(&self, score: Score) -> Result<Option<u32>> {
         // The stored spec of a run has no credentials.
         let spec = self
             .example
             .as_ref()
             .and_then(|run| TestSpec::of_record(&run.test));
-        let Some((spec, coverage)) = spec.zip(self.coverage.clone()) else {
+        let (Some(spec), Some(coverage), Some(rate)) = (spec, self.coverage.clone(), score.rate()) else {
             self.events
                 .note("no regression file was written, because no measured run failed");
             return Ok(None);
         };
-        let rate = Rate {
-            failures: hits as u16,
-            runs: tries as u16,
-        };
+
         let mut file = RegressionFile::new(
             &spec,
             self.best.plan.clone(),
@@ -353,14 +354,17 @@ impl Shrinker<'_> {
         Ok(Some(rate.required_passes()))
     }
 
-    /// Runs cases at once from plan files that are not kept.
+    /// Runs cases at once, each from the output file if that has it, or else from a temporary plan.
     fn try_batch(&mut self, cases: &[&Case]) -> Option<Vec<Option<ScratchRun>>> {
         let prepare = || {
             let folder = RunStore::at(&self.options.store).scratch()?;
             let mut planned = Vec::new();
             for (index, case) in cases.iter().enumerate() {
-                let plan = folder.path().join(format!("{index}.json"));
-                write_plan(&plan, case)?;
+                let mut plan = self.options.output.clone();
+                if self.saved.as_ref() != Some(case) {
+                    plan = folder.path().join(format!("{index}.json"));
+                    write_plan(&plan, case)?;
+                }
                 planned.push((*case, plan));
             }
             Ok((folder, planned))
@@ -447,18 +451,43 @@ impl Shrinker<'_> {
         Some(recurrences)
     }
 
-    /// Measures the most promising cases as far as time allows, and chooses one. Returns its failures, its runs, and the stored run of its first failure.
-    fn measure(&mut self) -> (usize, usize, Option<RunFolder>) {
-        let (smallest, mut failures) = (
-            self.best.clone(),
-            Vec::<(Case, ScratchRun, RequiredCoverage, bool)>::new(),
-        );
+    /// How long it takes to measure the best case.
+    fn measuring_time(&self) -> Duration {
+        (self.expected_time(&self.best) + self.time_saved()) * MEASURED_RUNS.div_ceil(self.jobs) as u32
+    }
+
+    /// Runs cases at once, records the results, and returns whether each failed.
+    fn score_batch(&mut self, cases: &[&Case]) -> Option<Vec<bool>> {
+        let runs = self.try_batch(cases)?;
+        let recurred = runs.iter().map(Option::is_some).collect();
+        for (&case, run) in cases.iter().zip(runs) {
+            let is_measured = self
+                .gates
+                .record(case, run.is_some(), self.short_recovery.is_none());
+            let Some(run) = run else { continue };
+            let evidence = is_measured.then(|| run.evidence().ok()).flatten();
+            self.failed.add(FailedRun {
+                case: case.clone(),
+                coverage: evidence
+                    .as_ref()
+                    .map(|one| RequiredCoverage::of(&run.run.verdict, effective_faults(one))),
+                has_lasting_plan: self.saved.as_ref() == Some(case),
+                run,
+            });
+            self.example = self.example.take().or(evidence);
+        }
+        Some(recurred)
+    }
+
+    /// Measures the most promising cases as far as time allows. The best case stays as it is.
+    fn measure(&mut self) {
+        let (smallest, first_run) = (self.best.clone(), self.runs);
         while self.error.is_none()
             && !self.launcher.is_interrupted()
             && let Some(gate) = self.gates.next(self.overhead)
         {
             let (case, count) = (gate.case.clone(), self.jobs.min(gate.missing_runs()));
-            if self.gates.best(self.overhead).is_none() {
+            if self.runs == first_run {
                 self.events.note("measuring how often it fails");
             } else if self.began.elapsed() + self.expected_time(&case) > self.options.limit {
                 self.events
@@ -466,48 +495,34 @@ impl Shrinker<'_> {
                 break;
             }
             self.best = case.clone();
-            let Ok(is_saved) = self.save().map_err(|error| self.error = Some(error)) else {
-                break;
-            };
-            let runs = match is_saved {
-                true => self.run_batch(&vec![(&case, self.options.output.clone()); count]),
-                false => self.try_batch(&vec![&case; count]),
-            };
-            for run in runs.into_iter().flatten() {
-                self.gates.record(&case, run.is_some(), true);
-                let Some((evidence, scratch)) = run.and_then(|run| Some((run.evidence().ok()?, run))) else {
-                    continue;
-                };
-                let covered = RequiredCoverage::of(&scratch.run.verdict, effective_faults(&evidence));
-                self.example.get_or_insert(evidence);
-                match failures.iter_mut().find(|(other, ..)| *other == case) {
-                    Some((_, first, least, was_saved)) => {
-                        least.include(covered);
-                        if !*was_saved {
-                            (*first, *was_saved) = (scratch, is_saved);
-                        }
-                    }
-                    None => failures.push((case.clone(), scratch, covered, is_saved)),
-                }
+            match self.save() {
+                Ok(_) => _ = self.score_batch(&vec![&case; count]),
+                Err(error) => self.error = Some(error),
             }
         }
-        let gate = self.gates.best(self.overhead);
-        let score = gate.map(|gate| gate.measured).unwrap_or_default();
-        self.best = gate
-            .filter(|_| score.hits > 0)
-            .map_or(smallest, |gate| gate.case.clone());
-        let kept = failures
-            .into_iter()
-            .find(|(case, ..)| *case == self.best)
-            .and_then(|(_, scratch, coverage, is_saved)| {
-                (self.example, self.coverage) = (scratch.evidence().ok(), Some(coverage));
-                // The rerun command of a kept run names its plan file, which has to stay.
-                is_saved
-                    .then(|| scratch.keep(&self.options.store))?
-                    .map_err(|error| self.error = Some(error))
-                    .ok()
-            });
-        (score.hits, score.tries, kept)
+        self.best = smallest;
+    }
+
+    /// Chooses among the measured cases. Returns its score, and the stored run of one of its failures.
+    fn choose(&mut self) -> (Score, Option<RunFolder>) {
+        let Some(gate) = self
+            .gates
+            .best(self.overhead)
+            .filter(|gate| gate.measured.hits > 0 || gate.case == self.best)
+        else {
+            return Default::default();
+        };
+        let Some(failed) = self.failed.take(&gate.case).filter(|one| one.coverage.is_some()) else {
+            return (gate.measured, None);
+        };
+        (self.best, self.example, self.coverage) = (failed.case, failed.run.evidence().ok(), failed.coverage);
+        let kept = failed
+            .has_lasting_plan
+            .then(|| failed.run.keep(&self.options.store));
+        (
+            gate.measured,
+            kept.and_then(|kept| kept.map_err(|error| self.error = Some(error)).ok()),
+        )
     }
 }
 
@@ -517,27 +532,16 @@ impl Trials for Shrinker<'_> {
     }
 
     fn run(&mut self, cases: &[&Case]) -> Option<Vec<bool>> {
-        let run = self.expected_time(&self.best) + self.time_saved();
-        let measuring = (run * MEASURED_RUNS.div_ceil(self.jobs) as u32).min(self.options.limit / 2);
+        let measuring = self.measuring_time().min(self.options.limit / 2);
         let batch = cases.iter().map(|case| self.expected_time(case)).max()?;
         if self.error.is_some() || self.began.elapsed() + batch + measuring > self.options.limit {
             return None;
         }
-        let runs = self.try_batch(cases)?;
-        let recurred = runs.iter().map(Option::is_some).collect();
-        for (case, run) in cases.iter().zip(&runs) {
-            self.gates.record(case, run.is_some(), false);
-        }
-        let failed = cases
-            .iter()
-            .zip(runs)
-            .filter_map(|(case, run)| Some(((*case).clone(), run?)));
-        self.candidates.extend(failed);
-        Some(recurred)
+        self.score_batch(cases)
     }
 
     fn may_tidy(&self) -> bool {
-        self.began.elapsed() < TIDYING_LIMIT.max(self.options.limit / 10)
+        self.began.elapsed() + self.measuring_time() < TIDYING_LIMIT.max(self.options.limit / 6)
     }
 
     fn accept(&mut self, case: &Case) {
@@ -548,8 +552,7 @@ impl Trials for Shrinker<'_> {
             self.gates = Gates::default();
         }
         self.gates.accept(case);
-        let run = self.candidates.drain(..).find(|(candidate, _)| candidate == case);
-        self.example = run.and_then(|(_, run)| run.evidence().ok());
+        self.example = self.failed.narrow_to(case).and_then(|run| run.evidence().ok());
         // A process that is killed leaves its best case so far, but not in place of a finished result.
         if !self.replaces_result {
             self.error = self.save().err();

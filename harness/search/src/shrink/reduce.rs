@@ -30,6 +30,9 @@ struct Rule {
 /// For changes that only make the case tidier. They must not make the failure rarer.
 const STRICT: Rule = Rule { hits: 4, misses: 1 };
 
+/// For much shorter cases, of which the next is tried at once after a miss.
+const QUICK: Rule = Rule { hits: 2, misses: 1 };
+
 /// A case that fails half of the time would pass the strict rule too often.
 const RELIABLE: Rule = Rule { hits: 6, misses: 1 };
 
@@ -75,12 +78,21 @@ pub fn search(original: &Case, moments: &[Moment], cluster: Cluster, trials: &mu
         others.filter(|case| !case.points().is_empty()).take(FEW_FAULTS),
     );
     starts.push(cut.clone());
+    let shortcuts = starts[0].capped();
+    let mut shortened = race(&shortcuts, QUICK, trials)?;
     let trimmed = Vec::from_iter(starts.iter().take(2).filter_map(Case::trimmed));
     starts.splice(..0, trimmed);
     // A rare failure gets more tries, and the faults after the violation as further chances.
     for misses in [2, 4, 8] {
         let rule = Rule { hits: 2, misses };
-        if let Some(mut best) = race(&starts, rule, trials)? {
+        let start = match shortened.take() {
+            None => race(&starts, rule, trials)?,
+            found => found,
+        };
+        if let Some(mut best) = start {
+            let mut capped = best.capped();
+            capped.retain(|case| !shortcuts.contains(case));
+            best = race(&capped, QUICK, trials)?.unwrap_or(best);
             while let Some(better) = race(&best.narrower(), rule, trials)? {
                 best = better;
             }
@@ -98,7 +110,7 @@ pub fn search(original: &Case, moments: &[Moment], cluster: Cluster, trials: &mu
                     )?;
                 }
             }
-            return finish(best, cluster, trials);
+            return finish(best, original, cluster, trials);
         }
         starts.push(original.clone());
         starts.dedup();
@@ -107,8 +119,15 @@ pub fn search(original: &Case, moments: &[Moment], cluster: Cluster, trials: &mu
 }
 
 /// Tidies a case that fails reliably. Any other case is repeated instead, since tidying would make its failure rarer still.
-fn finish(best: Case, cluster: Cluster, trials: &mut dyn Trials) -> Option<()> {
-    let candidates: Vec<Case> = [best.clone()].into_iter().chain(best.aimed(cluster)).collect();
+fn finish(best: Case, original: &Case, cluster: Cluster, trials: &mut dyn Trials) -> Option<()> {
+    let stretched = best
+        .stretched()
+        .filter(|case| case.time_limit_ms <= original.time_limit_ms);
+    let candidates: Vec<Case> = [best.clone()]
+        .into_iter()
+        .chain(best.aimed(cluster))
+        .chain(stretched)
+        .collect();
     let Some(mut best) = race(&candidates, RELIABLE, trials)? else {
         return repeat(&best, cluster, trials);
     };
@@ -395,6 +414,55 @@ mod tests {
             &mut system,
         );
         assert_eq!((system.0[0], system.1), (5_000, 20_000));
+    }
+
+    #[test]
+    fn a_long_fault_is_shortened_before_it_runs_in_full() {
+        /// Fails if the fault lasts for 6 s.
+        #[derive(Default)]
+        struct Failover {
+            longest_ms: u64,
+            best_ms: u64,
+        }
+        impl Trials for Failover {
+            fn width(&self) -> usize {
+                1
+            }
+            fn may_tidy(&self) -> bool {
+                false
+            }
+            fn run(&mut self, cases: &[&Case]) -> Option<Vec<bool>> {
+                let fault_ms = match &cases[0].plan.steps[..] {
+                    [inject, heal] => heal.at_ms - inject.at_ms,
+                    _ => 0,
+                };
+                self.longest_ms = self.longest_ms.max(cases[0].time_limit_ms);
+                Some(vec![fault_ms >= 6_000])
+            }
+            fn accept(&mut self, case: &Case) {
+                self.best_ms = case.time_limit_ms;
+            }
+        }
+        let plan = r#"{"steps": [
+            {"at_ms": 2000, "id": 1, "inject": {"kind": "partition", "shape": {"groups": [["n1", "n2"], ["n3"]]}}},
+            {"at_ms": 62000, "id": 1, "heal": true}]}"#;
+        let case = Case {
+            plan: Plan::parse(plan, 3).unwrap(),
+            time_limit_ms: 70_000,
+            ..generated(1)
+        };
+        let moment = Moment {
+            at_ms: 50_000,
+            is_complete: false,
+        };
+        let cluster = Cluster {
+            nodes: 3,
+            has_leader: false,
+            is_uniform: true,
+        };
+        let mut system = Failover::default();
+        search(&case, &[moment], cluster, &mut system);
+        assert_eq!((system.longest_ms, system.best_ms), (14_000, 14_000));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use perjury_runner::exit;
 use perjury_simulator::{ExpectedOutcome, Likelihood, LikelihoodOptions, ReplayCase, RunSize, ShrinkBudget};
 
 use super::interrupt::{InterruptGuard, is_interrupted};
-use super::parse::{duration, setting};
+use super::parse::{seconds_or_duration, setting};
 use super::run_file::RunSource;
 use super::store::StoreArg;
 use super::{CommandError, Outcome, ignored, run_file};
@@ -33,7 +33,7 @@ pub struct ShrinkArgs {
     #[arg(long)]
     pub kind: Option<String>,
     /// Time limit (real processes only). Default: 15m.
-    #[arg(long = "for", value_parser = duration)]
+    #[arg(long = "for", value_parser = seconds_or_duration)]
     pub limit: Option<Duration>,
     /// Number of clusters at a time (real processes only). Default: one for every two cores, from 2 to 8.
     #[arg(long, short, value_parser = clap::value_parser!(u16).range(1..=256))]
