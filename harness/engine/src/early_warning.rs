@@ -1,26 +1,46 @@
-//! Reports a violation while the test still runs. It has a thread of its own, so that it cannot delay the clients.
+//! Reports a violation while the test still runs, and shortens a test whose length was not given. It has a thread of its own,
+//! so that it cannot delay the clients.
 
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, OnceLock};
 
 use perjury_checker::linearizability::{Proven, Watch};
 use perjury_checker::{Event, Process};
-use perjury_runner::{Notice, Phase};
+use perjury_nemesis::paced::Until;
+use perjury_results::TestRecord;
+use perjury_runner::{Notice, Phase, Runner};
 use perjury_workloads::prefix::permits_loss;
 
+use crate::environment::Environment;
 use crate::events::Events;
+use crate::spec::TestSpec;
 
 /// It gives up if it falls behind by this many events.
 const BACKLOG: usize = 20_000;
+
+/// A shortened test still takes this long, so that an early stale read does not hide what a failover loses.
+const MIN_MAIN_MS: u64 = 25_000;
 
 #[derive(Default)]
 pub(crate) struct EarlyWarning {
     sender: Option<SyncSender<Event>>,
     found: Arc<OnceLock<Proven>>,
+    ends_test: bool,
 }
 
 impl EarlyWarning {
-    pub fn start(mut checker: Box<dyn Watch>) -> Self {
+    /// `None` if it would have no effect, or the workload is checked only afterwards.
+    pub fn of(environment: &dyn Environment, record: &TestRecord, events: &Events) -> Option<Self> {
+        let ends_test = record.waits.iter().any(|wait| wait.until == Until::Recovery)
+            && TestSpec::of_record(record).is_some_and(|spec| spec.time_limit.is_none());
+        if record.environment == "sim" || record.stop_on_violation || !(ends_test || events.is_watched) {
+            return None;
+        }
+        let workload = crate::checks::workload_of(environment, record).ok()?;
+        Some(Self::start(workload.online_checker()?, ends_test))
+    }
+
+    fn start(mut checker: Box<dyn Watch>, ends_test: bool) -> Self {
         let ((sender, events), found) = (sync_channel::<Event>(BACKLOG), Arc::new(OnceLock::new()));
         let result = Arc::downgrade(&found);
         std::thread::spawn(move || {
@@ -34,17 +54,24 @@ impl EarlyWarning {
         EarlyWarning {
             sender: Some(sender),
             found,
+            ends_test,
         }
     }
 
-    pub fn on_notice(&mut self, notice: &Notice, events: &Events) {
+    pub fn on_notice(&mut self, notice: &Notice, runner: &mut Runner, events: &Events) {
         let Some(sender) = &self.sender else { return };
         let goes_on = match (self.found.get(), notice) {
             (Some(Proven { key, at }), _) => {
                 let on = key.as_ref().map(|key| format!(" on {key}")).unwrap_or_default();
+                let next = if self.ends_test {
+                    runner.end_early(MIN_MAIN_MS);
+                    "the test will end early, since it has no --time-limit"
+                } else {
+                    "--stop-on-violation would end the test here"
+                };
                 // The verdict may still excuse it.
                 events.note(format_args!(
-                    "{:>7.2} s  anomaly seen{on}; --stop-on-violation would end the test here",
+                    "{:>7.2} s  anomaly seen{on}; {next}",
                     at.time as f64 / 1e9
                 ));
                 false

@@ -15,6 +15,7 @@ use perjury_runner::{Action, FinishedTest, Notice, Phase, Runner};
 use perjury_verdict::Incident;
 use perjury_workloads::Workload;
 
+use crate::early_warning::EarlyWarning;
 use crate::error::{Error, Result};
 use crate::event_loop::{Interrupter, Step};
 use crate::events::{Event, Events};
@@ -155,6 +156,7 @@ pub struct RunContext<'a> {
     log_watcher: Option<LogWatcher>,
     /// A folder whose file system was full when something failed.
     full_disk: Option<PathBuf>,
+    pub(crate) early_warning: Option<EarlyWarning>,
 }
 
 impl<'a> RunContext<'a> {
@@ -174,6 +176,7 @@ impl<'a> RunContext<'a> {
             store_notice,
             time_zero: Instant::now(),
             full_disk: None,
+            early_warning: None,
         }
     }
 
@@ -244,6 +247,7 @@ impl<'a> RunContext<'a> {
         let (mut watcher, mut time_zero) = (self.log_watcher.as_ref().map(LogWatcher::time_zero), None);
         // The loop's times start at zero, also if the runner continues an earlier run.
         let start_ns = runner.start_ns();
+        let (mut warning, events) = (self.early_warning.take().unwrap_or_default(), self.events);
         let observed = run(
             &mut |now, input, actions| {
                 let (now, earlier) = (start_ns + now, actions.len());
@@ -254,8 +258,10 @@ impl<'a> RunContext<'a> {
                 }
                 runner.step(now, input, actions);
                 for action in &mut actions[earlier..] {
-                    if let Action::Wake(at_ns) = action {
-                        *at_ns = at_ns.saturating_sub(start_ns);
+                    match action {
+                        Action::Wake(at_ns) => *at_ns = at_ns.saturating_sub(start_ns),
+                        Action::Notice(notice) => warning.on_notice(notice, &mut runner, events),
+                        _ => {}
                     }
                 }
             },

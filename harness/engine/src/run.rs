@@ -118,18 +118,9 @@ fn run_cluster(
     let events = &options.events;
     let logs = writer.folder().path().join("nodes");
     let mut notices = NoticeWriter::new(writer);
-    let is_watched = events.is_watched && record.environment != "sim" && !record.stop_on_violation;
-    let checker = is_watched.then(|| {
-        crate::checks::workload_of(environment, planned)
-            .ok()?
-            .online_checker()
-    });
-    let mut warning = checker.flatten().map(EarlyWarning::start).unwrap_or_default();
-    let mut write = |notice: &Notice| {
-        warning.on_notice(notice, events);
-        notices.write_notice(notice);
-    };
+    let mut write = |notice: &Notice| notices.write_notice(notice);
     let mut context = RunContext::new(record, logs, events, options.check_limit, &mut write);
+    context.early_warning = EarlyWarning::of(environment, planned, events);
     let ran = environment.run(planned, &mut context);
     events.send(Event::Stopped);
     let mut ran = ran?;

@@ -29,6 +29,8 @@ pub(crate) struct Pacing {
     differs: bool,
     /// Only if faults wait for an inferred leader.
     leader_wait: Option<LeaderWait>,
+    /// From this time on, a recovery ends the plan, once it has had every kind of fault.
+    pub(crate) early_end_ms: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -69,6 +71,7 @@ impl Pacing {
             differs: !waits.is_empty() || plan.faults().any(|(_, fault)| fault.failpoint().is_some()),
             waits,
             wait_limit_ms: 0,
+            early_end_ms: None,
             waited_ms: 0,
             waiting: false,
             leader_wait: external
@@ -102,7 +105,18 @@ impl Pacing {
         self.differs.then_some((self.realized, main_ms))
     }
 
-    /// Executes the steps that are due. Returns whether the last wait has ended.
+    fn ends_early(&self, ended: Wait, faults: &FaultSchedule, elapsed_ms: u64) -> bool {
+        self.early_end_ms.is_some_and(|at_ms| at_ms <= elapsed_ms)
+            && ended.until == Until::Recovery
+            && faults.due_kinds(false) == faults.due_kinds(true)
+    }
+
+    /// Whether the plan has not reached its end.
+    pub(crate) fn has_waits(&self) -> bool {
+        !self.waits.is_empty()
+    }
+
+    /// Executes the steps that are due. Returns whether the plan has ended.
     pub(crate) fn follow(&mut self, plan: &mut PlanContext<'_>, elapsed_ms: u64) -> bool {
         loop {
             let step_ms = plan.faults.next_ms();
@@ -124,7 +138,7 @@ impl Pacing {
                     self.waiting = false;
                     self.waited_ms = elapsed_ms - wait.at_ms;
                     self.waits.pop_front();
-                    if self.waits.is_empty() {
+                    if self.waits.is_empty() || self.ends_early(wait, plan.faults, elapsed_ms) {
                         return true;
                     }
                 }

@@ -485,7 +485,7 @@ impl Runner {
         }
     }
 
-    /// Executes the plan's steps that are due. Returns whether its last wait has ended.
+    /// Executes the plan's steps that are due. Returns whether the plan has ended.
     fn follow_plan(&mut self, actions: &mut Vec<Action>) -> bool {
         let mut plan = PlanContext {
             faults: &mut self.faults,

@@ -213,9 +213,21 @@ impl Runner {
         }
     }
 
+    /// Ends a plan with waits at its first recovery after this time in the main phase, because an anomaly was seen.
+    pub fn end_early(&mut self, after_ms: u64) {
+        self.pacing.early_end_ms = Some(after_ms);
+    }
+
     fn main(&mut self, out: &mut Vec<Action>) {
         self.stopping |= self.recorder.proves_a_violation();
         let plan_is_over = !self.stopping && self.follow_plan(out);
+        if plan_is_over && self.pacing.has_waits() {
+            // The verdict may still excuse the anomaly.
+            self.add_gap(
+                GapKind::FaultNotPlanned,
+                "the test ended early after an anomaly; with --time-limit it goes on",
+            );
+        }
         if self.stopping || plan_is_over || self.is_due() {
             self.gaps
                 .extend(self.pacing.missing_leader(self.options.external.as_ref()));

@@ -12,6 +12,7 @@ use perjury_runner::{
     Action, Answer, Attempt, ClusterView, External, Failover, FaultEffect, Input, Options, Runner, Summary,
     exit,
 };
+use perjury_verdict::RunOutcome;
 
 use crate::size::size;
 
@@ -35,6 +36,7 @@ struct System {
     /// How many times slower than the primary the standbys apply writes.
     slowdown: u64,
     interrupt_ms: Option<u64>,
+    early_end_ms: Option<u64>,
     /// A standby that stops responding after the first second.
     hung: Option<Node>,
     /// For how long after the start the standbys reject requests.
@@ -53,6 +55,7 @@ const SYNCHRONOUS: System = System {
     lag_ms: None,
     slowdown: 1,
     interrupt_ms: None,
+    early_end_ms: None,
     hung: None,
     booting_ms: 0,
     promise: Promise::Linearizable,
@@ -177,6 +180,7 @@ fn run(
     };
     let workload = perjury_workloads::build("set", &shape).expect("a workload");
     let mut runner = Runner::new(options, workload, paced.plan).expect("valid options");
+    system.early_end_ms.inspect(|ms| runner.end_early(*ms));
     let mut cluster = Cluster {
         system,
         primary: Node(2),
@@ -290,6 +294,21 @@ fn briefly_partitioned(system: System) -> Summary {
 
 fn without_faults(system: System) -> Summary {
     run(system, PacedPlan::default(), 10_000, 1).0
+}
+
+#[test]
+fn a_plan_that_ends_early_completes_its_long_fault_and_is_never_valid() {
+    for (asynchronous, expected) in [(true, RunOutcome::Invalid), (false, RunOutcome::Unknown)] {
+        let (summary, (paced, _)) = partitioned(
+            System {
+                asynchronous,
+                early_end_ms: Some(0),
+                ..SYNCHRONOUS
+            },
+            1,
+        );
+        assert_eq!((summary.outcome, paced.plan.steps.len()), (expected, 2));
+    }
 }
 
 #[test]
