@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use anstyle::{AnsiColor, Style};
 use perjury_checker::{Finding, Verdict, Witness};
+use perjury_verdict::output::is_allowed_report;
 use perjury_verdict::{RunOutcome, VerdictRecord};
 
 use crate::evidence::Evidence;
@@ -118,20 +119,7 @@ fn write_summary(
         writeln!(out, "  {detail}")?;
     }
     if let Some(verdict) = &evidence.verdict {
-        for (index, harness_error) in verdict.harness_errors.iter().enumerate() {
-            if index > 0 || verdict.outcome != RunOutcome::HarnessFailed {
-                writeln!(
-                    out,
-                    "  {} {}",
-                    paint.bold("harness:"),
-                    words::first_line(harness_error)
-                )?;
-            } else if !headline::is_summed_up(harness_error) {
-                // The headline has all of it.
-                continue;
-            }
-            write_quoted_log(out, harness_error)?;
-        }
+        write_harness_errors(out, verdict, paint)?;
         for finding in verdict
             .findings
             .iter()
@@ -154,22 +142,7 @@ fn write_summary(
             write_recovery(out, evidence, verdict, paint)?;
             write_coverage(out, verdict, paint)?;
         }
-        let is_folded = |report: &String| options.is_brief && headline::is_due_to_faults(evidence, report);
-        if verdict.log_reports.iter().any(is_folded)
-            || is_short && headline::is_first_panic_due_to_faults(evidence)
-        {
-            writeln!(
-                out,
-                "  {} `show` lists tracebacks that the faults explain",
-                paint.dim("logs     ")
-            )?;
-        }
-        for report in headline::log_reports(verdict)
-            .into_iter()
-            .filter(|report| !is_folded(report))
-        {
-            writeln!(out, "  {} {report}", paint.bold("warning  "))?;
-        }
+        write_log_reports(out, evidence, verdict, paint, options.is_brief)?;
     }
     if let Some(problem) = &evidence.history_problem {
         writeln!(
@@ -191,6 +164,63 @@ fn write_summary(
     if standing != Badge::Valid && !evidence.test.is_recorded() && evidence.agreement.is_none() {
         writeln!(out, "  {} {}", paint.dim("tested   "), describe_test(evidence))?;
     }
+    write_footer(out, evidence, folder, paint, is_short)
+}
+
+fn write_harness_errors(out: &mut String, verdict: &VerdictRecord, paint: Styler) -> std::fmt::Result {
+    for (index, harness_error) in verdict.harness_errors.iter().enumerate() {
+        if index > 0 || verdict.outcome != RunOutcome::HarnessFailed {
+            writeln!(
+                out,
+                "  {} {}",
+                paint.bold("harness:"),
+                words::first_line(harness_error)
+            )?;
+        } else if !headline::is_summed_up(harness_error) {
+            // The headline has all of it.
+            continue;
+        }
+        write_quoted_log(out, harness_error)?;
+    }
+    Ok(())
+}
+
+fn write_log_reports(
+    out: &mut String,
+    evidence: &Evidence,
+    verdict: &VerdictRecord,
+    paint: Styler,
+    is_brief: bool,
+) -> std::fmt::Result {
+    let is_folded = |report: &String| is_brief && is_allowed_report(report);
+    if verdict.log_reports.iter().any(is_folded)
+        || is_brief
+            && verdict.outcome == RunOutcome::Invalid
+            && headline::is_first_panic_due_to_faults(evidence)
+    {
+        writeln!(
+            out,
+            "  {} `show` lists tracebacks that the faults explain",
+            paint.dim("logs     ")
+        )?;
+    }
+    for report in headline::log_reports(verdict)
+        .into_iter()
+        .filter(|report| !is_folded(report))
+    {
+        writeln!(out, "  {} {report}", paint.bold("warning  "))?;
+    }
+    Ok(())
+}
+
+/// Writes the statistics, the paths and the rerun command.
+fn write_footer(
+    out: &mut String,
+    evidence: &Evidence,
+    folder: Option<&RunFolder>,
+    paint: Styler,
+    is_short: bool,
+) -> std::fmt::Result {
     if !is_short {
         write_recorded(out, evidence, paint)?;
     }

@@ -559,18 +559,13 @@ pub(crate) fn is_first_panic_due_to_faults(evidence: &Evidence) -> bool {
         .as_ref()
         .and_then(|verdict| verdict.first_panic.as_ref());
     panic.is_some_and(|panic| {
-        is_due_to_faults(evidence, &panic.to_string())
+        panic.is_usual_under_faults()
             && evidence
                 .faults_during(0, panic.at_ns.unwrap_or(0).max(0) as u64 + FAULT_MARGIN_NS)
                 .next()
                 .is_some()
             && panic.at_ns > Some(0)
     })
-}
-
-/// Whether a report from a log is a usual reaction to the injected faults.
-pub(crate) fn is_due_to_faults(evidence: &Evidence, report: &str) -> bool {
-    !evidence.faults.is_empty() && perjury_verdict::output::is_reaction_to_fault(report)
 }
 
 /// The panics and sanitizer reports in the logs, a line each, except the one below the headline.

@@ -56,11 +56,8 @@ pub fn find_mistake(system_file: &SystemFile, workload: Option<&str>) -> Option<
             && system_file.modelled(f).is_none()
             && system_file.clients.create.is_none()
     };
-    let own = Value::from(Serde(json!({"key": "k1", SIZE_VARIABLE: 0})));
-    let rest = json!({"name": "n1", "index": 1, "process": 1, "sequence": 1, ABORT: false, PAUSE_MS: 0});
-    let common = context! { ..own, ..system_file.settings_context(), ..Value::from(Serde(rest)) };
     samples.iter().find_map(|(functions, arguments)| {
-        let context = context! { ..Value::from(Serde(arguments)), ..common.clone() };
+        let context = sample_context(system_file, arguments, 0);
         let has_sample = |name: &String| {
             context
                 .get_attr(name.split('.').next().unwrap_or_default())
@@ -83,6 +80,11 @@ pub fn find_mistake(system_file: &SystemFile, workload: Option<&str>) -> Option<
     })
 }
 
+fn sample_context(system_file: &SystemFile, arguments: &Json, size: u32) -> Value {
+    let rest = json!({"key": "k1", "name": "n1", "index": 1, "process": 1, "sequence": 1, ABORT: false, PAUSE_MS: 0, SIZE_VARIABLE: size});
+    context! { ..Value::from(Serde(arguments)), ..system_file.settings_context(), ..Value::from(Serde(&rest)) }
+}
+
 /// Renders a request and its headers with these arguments, and padding up to `size`.
 ///
 /// # Errors
@@ -93,8 +95,8 @@ pub fn render(
     arguments: &Json,
     size: u32,
 ) -> Result<Vec<String>, String> {
-    let rest = json!({"key": "k1", "name": "n1", "index": 1, "process": 1, "sequence": 1, "all": [{}], ABORT: false, PAUSE_MS: 0, SIZE_VARIABLE: size});
-    let context = context! { ..Value::from(Serde(arguments)), ..system_file.settings_context(), ..Value::from(Serde(&rest)) };
+    let context =
+        context! { all => Value::from(Serde(json!([{}]))), ..sample_context(system_file, arguments, size) };
     request
         .templates()
         .map(|text| text.template.preview(&context))

@@ -129,7 +129,7 @@ pub(super) fn validate(system_file: &SystemFile, record: &TestRecord) -> Result<
             .is_some_and(|one| one.effect == Effect::FilePowerFailure)
         {
             Some(UNKNOWN_INSTANT.to_owned())
-        } else if !perjury_runner::cuts_power(&resolved) {
+        } else if !resolved.properties().cuts_power() {
             fault_obstacle(system_file, record, restricted_sort(fault)?)
         } else if resolved.nodes()?.len() < usize::from(record.nodes) {
             Some("with durability = \"prefix\", its target must list all nodes".to_owned())

@@ -1,13 +1,12 @@
 //! Finds the programs that a system file starts and that are not installed.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::layout::{Layout, launch};
 use perjury_system_file::{LocatedTemplate, Problem, SystemFile, protect, split_command};
 
 /// Stands for the data directory, which does not exist yet.
-const DATA: &str = "/perjury-data";
+pub(crate) const DATA: &str = "/perjury-data";
 
 /// Reports the programs in `start` that are not installed; for other hosts, the files in `copy` that do not exist.
 pub fn missing_programs(system_file: &SystemFile) -> Vec<Problem> {
@@ -101,7 +100,7 @@ pub(crate) fn has_program(system_file: &SystemFile, program: &str) -> bool {
     find_program(system_file, program).is_some()
 }
 
-fn find_program(system_file: &SystemFile, program: &str) -> Option<PathBuf> {
+pub(crate) fn find_program(system_file: &SystemFile, program: &str) -> Option<PathBuf> {
     if program.contains('/') {
         return Some(system_file.folder.join(program)).filter(|path| path.exists());
     }
@@ -111,75 +110,8 @@ fn find_program(system_file: &SystemFile, program: &str) -> Option<PathBuf> {
         .find(|path| path.is_file())
 }
 
-/// The programs and other files that `init` and `start` name; for other hosts, the files in `copy`.
-pub(crate) fn started_files(system_file: &SystemFile) -> Vec<PathBuf> {
-    let mut files = Vec::from_iter(
-        system_file
-            .placement
-            .copy
-            .iter()
-            .map(|path| system_file.folder.join(path)),
-    );
-    let layout = Layout::placeholder(system_file, Path::new(DATA))
-        .ok()
-        .filter(|_| !system_file.is_remote());
-    let groups = system_file.groups.iter().enumerate();
-    let commands = groups.flat_map(|(index, group)| {
-        group
-            .init
-            .iter()
-            .chain([&group.start])
-            .map(move |command| (index, group, command))
-    });
-    for (index, group, command) in commands {
-        let words = layout.as_ref().and_then(|layout| {
-            let process = layout.processes.iter().find(|process| process.group == index)?;
-            split_command(
-                &command
-                    .template
-                    .fill(&layout.build_context(system_file, process))
-                    .ok()?,
-            )
-            .ok()
-        });
-        let words: Vec<String> = words.unwrap_or_default();
-        let program = program_of(&words).filter(|_| !group.launch.env.contains_key("PATH"));
-        files.extend(program.and_then(|program| find_program(system_file, program)));
-        // The interpreter alone would make all builds look alike.
-        if let [python, flag, module, ..] = &words[..]
-            && python.contains("python")
-            && flag == "-m"
-        {
-            match system_file.folder.join(module.replace('.', "/") + ".py") {
-                file if file.is_file() => files.push(file),
-                _ => return Vec::new(),
-            }
-        }
-        files.extend(words.iter().map(|word| system_file.folder.join(word)));
-    }
-    // A script's modules are usually beside it.
-    for script in files.clone().iter().filter(|path| {
-        path.extension()
-            .is_some_and(|kind| ["py", "js", "rb"].iter().any(|known| kind == *known))
-    }) {
-        let siblings = script
-            .parent()
-            .and_then(|folder| folder.read_dir().ok())
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|entry| entry.path());
-        files.extend(BTreeSet::from_iter(
-            siblings.filter(|path| path.extension() == script.extension()),
-        ));
-    }
-    let mut seen = BTreeSet::new();
-    files.retain(|path| path.is_file() && seen.insert(path.clone()));
-    files
-}
-
 /// The program of a command; none if `env` may change where it is looked up.
-fn program_of(words: &[String]) -> Option<&str> {
+pub(crate) fn program_of(words: &[String]) -> Option<&str> {
     let (first, rest) = words.split_first()?;
     if Path::new(first).file_name()? != "env" {
         return Some(first);

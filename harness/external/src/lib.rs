@@ -2,6 +2,7 @@
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 
+mod build_files;
 mod checker;
 pub mod crash_states;
 pub mod credentials;

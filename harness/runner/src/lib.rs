@@ -42,7 +42,7 @@ mod timers;
 mod traffic;
 
 pub use checkpoint::{Checkpoint, CreatedObject};
-pub use faults::{CRASH_FAULT_ID, cuts_power};
+pub use faults::CRASH_FAULT_ID;
 pub use finished::FinishedTest;
 pub use fresh_keys::trial::VALUES as TRIAL_VALUES;
 pub use options::{External, Failover, Lull, Options, OptionsError, PermittedLoss, Traffic};

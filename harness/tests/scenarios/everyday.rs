@@ -37,6 +37,8 @@ http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
 pub fn trials() -> Vec<Trial> {
     vec![
         scenario("everyday::failure", &[Python], failure),
+        scenario("everyday::tracebacks", &[Python], tracebacks),
+        scenario("everyday::control_run", &[Python], control_run),
         scenario("everyday::usage", &[Python], usage),
     ]
 }
@@ -72,6 +74,44 @@ fn failure(sandbox: &Sandbox) -> Result<(), Failed> {
         .expect(1, &["(?s)anomaly seen on k.*clients stop"])?;
     assert_ne!(first, build()?);
     Ok(())
+}
+
+fn tracebacks(sandbox: &Sandbox) -> Result<(), Failed> {
+    prepare(sandbox)?;
+    fs::write(sandbox.path("plan.json"), plan([(1500, 1600, kill("n1"))]))?;
+    let test = "test kv.toml --for 3 --rate 80 -c 2 --plan plan.json --store runs";
+    for (logged, expected) in [
+        ("traceback.print_exc()", "`show` lists tracebacks"),
+        (
+            "print(\"thread 'io' panicked at src/io.rs:7:1:\\nBrokenPipe\", flush=True)",
+            "First panic.*BrokenPipe",
+        ),
+    ] {
+        let on_restart = format!(
+            "import os, traceback\ntry:\n    if os.path.exists('ran'): raise BrokenPipeError()\n    os.mkdir('ran')\nexcept OSError: {logged}\n"
+        );
+        fs::write(sandbox.path("kv.py"), on_restart + STORE)?;
+        sandbox.perjury(test)?.expect(1, &[expected])?;
+        sandbox
+            .perjury("show --store runs")?
+            .expect(0, &["First panic.*BrokenPipe"])?;
+    }
+    Ok(())
+}
+
+fn control_run(sandbox: &Sandbox) -> Result<(), Failed> {
+    prepare(sandbox)?;
+    sandbox.edit("kv.py", "http.server.HTTPServer", "import signal\nsignal.signal(signal.SIGALRM, lambda *_: {}['term'])\nsignal.alarm(3)\nhttp.server.HTTPServer.handle_error = lambda *_: {}['term']\nhttp.server.HTTPServer")?;
+    sandbox.edit("kv.toml", "[node]", "[hunt]\nskip = ['crash-states']\n[node]")?;
+    sandbox
+        .perjury("hunt kv.toml -n pause --interval 500ms -t 4s --for 15 --jobs 1 --rate 50 -s 1")?
+        .expect(
+            1,
+            &[
+                "under none",
+                "\n?node crashed: KeyError: 'term' at .*needs no fault",
+            ],
+        )
 }
 
 fn usage(sandbox: &Sandbox) -> Result<(), Failed> {

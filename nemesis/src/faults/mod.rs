@@ -76,6 +76,11 @@ impl Properties {
         is_permanent: false,
         is_action: false,
     };
+
+    /// Whether its nodes lose their unsynced writes at its injection, and stay down until it is healed.
+    pub fn cuts_power(self) -> bool {
+        self.uses_disk && self.stops_at_once
+    }
 }
 
 /// A fault that needs a system file. The implementing type holds its parameters, which plans and runs store.

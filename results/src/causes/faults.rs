@@ -28,8 +28,8 @@ enum Relation {
     AnyTimeBefore,
 }
 
-/// A fault with the times of its injection, the start of its healing, and its end.
-type Period<'e> = (&'e FaultRecord, [i64; 3]);
+/// A fault with the times of its injection, the start of its healing and its end, and the names of the nodes that it hit.
+type Period<'e> = (&'e FaultRecord, [i64; 3], Vec<String>);
 
 impl Relation {
     fn span(self, [start, healing, end]: [i64; 3]) -> RangeInclusive<i64> {
@@ -61,12 +61,14 @@ fn groups(evidence: &Evidence) -> Vec<Vec<Period<'_>>> {
         let Some(start) = fault.injected_at else { continue };
         let end = fault.healed_at.unwrap_or(i64::MAX as u64);
         let times = [start, evidence.healing_began(fault).unwrap_or(end), end].map(|at| at as i64);
-        let nodes = hit_nodes(fault).into_iter().map(|node| (None, Some(node)));
+        let hit = hit_nodes(fault);
+        let nodes = hit.iter().map(|node| (None, Some(*node)));
         for scope in nodes.chain([(None, None), (Some(fault.id), None)]) {
-            groups
-                .entry((scope, &fault.kind))
-                .or_default()
-                .push((fault, times));
+            groups.entry((scope, &fault.kind)).or_default().push((
+                fault,
+                times,
+                hit.iter().map(Node::to_string).collect(),
+            ));
         }
     }
     groups.into_values().collect()
@@ -105,17 +107,11 @@ struct Feature<'g> {
 
 impl Feature<'_> {
     fn faults_of(&self, operation: &Operation) -> impl Iterator<Item = &FaultRecord> {
-        let is_target = |fault: &&FaultRecord| {
-            responder(operation)
-                .and_then(|node| node.parse().ok())
-                .is_some_and(|node| hit_nodes(fault).contains(&node))
-        };
-        let near = self
-            .group
-            .iter()
-            .filter(move |(_, times)| self.relation.span(*times).contains(&ended(operation)));
-        near.map(|(fault, _)| *fault)
-            .filter(move |fault| !self.is_at_target || is_target(fault))
+        self.group.iter().filter_map(move |(fault, times, hit)| {
+            let is_target = || hit.iter().any(|node| responder(operation) == Some(node));
+            (self.relation.span(*times).contains(&ended(operation)) && (!self.is_at_target || is_target()))
+                .then_some(*fault)
+        })
     }
 }
 
@@ -132,7 +128,7 @@ fn relations(group: &[Period<'_>], victims: &Victims<'_>) -> Vec<Relation> {
     );
     // Only a write can suffer from a later fault.
     if victims.are_writes {
-        if let [(fault, [start, ..])] = group
+        if let [(fault, [start, ..], _)] = group
             && can_lose_data(fault)
         {
             // A buffer may hold the writes of any length of time.
@@ -152,7 +148,7 @@ fn describe_total_loss(evidence: &Evidence, victims: &Victims<'_>) -> Option<Clu
         .iter()
         .find(|fault| fault.injected_at > Some(last) && can_lose_data(fault))?;
     let sentence = format!(
-        "No acknowledged write survived, and all came before {}.",
+        "No write is known to have survived, and the missing ones all came before {}.",
         name(&[next])?
     );
     Some(Clue {
@@ -203,8 +199,7 @@ pub(super) fn clue(evidence: &Evidence, contrast: &Contrast<'_>) -> Option<Clue>
     };
     let mut clue = contrast.clue(&found, &(by + &relation.describe(&name(&faults)?)));
     clue.names_responder = *is_at_target;
-    let cuts_power =
-        |fault: &&FaultRecord| fault.fault.properties().uses_disk && fault.fault.properties().stops_at_once;
+    let cuts_power = |fault: &&FaultRecord| fault.fault.properties().cuts_power();
     if matches!(relation, Relation::Before(_) | Relation::AnyTimeBefore) && faults.iter().all(cuts_power) {
         clue.sentence += " That suggests a missing sync.";
     }

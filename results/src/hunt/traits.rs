@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_nemesis::kinds;
 use perjury_verdict::failure_kinds::CRASH;
+use perjury_verdict::output::{ReportKind, parse_report};
 use perjury_workloads::AnomalyKind;
 use serde::{Deserialize, Serialize};
 
@@ -95,11 +96,16 @@ impl FailureTraits {
     }
 }
 
-/// The exception of a Python traceback, which is its last line.
-fn exception_in(output: &str) -> Option<String> {
-    let (before, traceback) = output.rsplit_once("Traceback (most recent call last):")?;
-    let indent = |line: &str| line.len() - line.trim_start().len();
-    let depth = indent(before.rsplit('\n').next()?);
-    let line = traceback.lines().skip(1).find(|line| indent(line) <= depth)?;
-    Some(words::sanitize(line.trim(), 120))
+/// The last exception in a quoted log. The kind of a crash has only a report's first line, which in Python is always the same.
+fn exception_in(reason: &str) -> Option<String> {
+    let lines = Vec::from_iter(reason.lines().skip(1));
+    let report = (0..lines.len()).rev().find_map(|first| {
+        let margin = &lines[first][..lines[first].len() - lines[first].trim_start().len()];
+        parse_report(
+            &mut lines[first..]
+                .iter()
+                .map(|line| line.strip_prefix(margin).unwrap_or(line).to_owned()),
+        )
+    })?;
+    (report.kind != ReportKind::Panic).then(|| words::sanitize(&report.summary, 200))
 }

@@ -27,6 +27,9 @@ pub struct FirstPanic {
     pub count: u64,
     /// Whether a fault allowed the node to fail.
     pub allowed: bool,
+    /// Whether it is an exception about a broken connection.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_connection_error: bool,
 }
 
 impl FirstPanic {
@@ -56,7 +59,13 @@ impl FirstPanic {
             location: first.location.clone(),
             count: copies.map(|report| report.count).sum(),
             allowed: first.origin.allowed == Allowed::Yes,
+            is_connection_error: first.kind == ReportKind::ConnectionError,
         })
+    }
+
+    /// Whether correct nodes log such reports under faults.
+    pub fn is_usual_under_faults(&self) -> bool {
+        self.allowed || self.is_connection_error
     }
 
     /// Its position in the log: `n1.log:7`.

@@ -28,12 +28,9 @@ pub use panics::{FRAME_STARTS, MAX_MESSAGE_LINES, ParsedReport, REPORT_WORDS, Re
 
 const ALLOWED_NOTE: &str = " (a fault allowed the node to fail)";
 
-/// Whether the text of a report is about a broken connection, or about a node that a fault allowed to fail.
-pub fn is_reaction_to_fault(report: &str) -> bool {
-    report.ends_with(ALLOWED_NOTE)
-        || panics::CONNECTION_ERRORS
-            .iter()
-            .any(|error| report.contains(error))
+/// Whether a line of [`NodeOutput::reports`] is from a node that a fault allowed to fail.
+pub fn is_allowed_report(line: &str) -> bool {
+    line.ends_with(ALLOWED_NOTE)
 }
 
 /// What the nodes wrote, and how they exited. It contains no credentials.

@@ -51,7 +51,7 @@ const LIBRARY_FRAMES: [&str; 17] = [
 ];
 
 /// Text in the exceptions that correct nodes log when a fault breaks a connection.
-pub(super) const CONNECTION_ERRORS: [&str; 15] = [
+const CONNECTION_ERRORS: [&str; 15] = [
     "BrokenPipe",
     "Broken pipe",
     "ClosedChannel",

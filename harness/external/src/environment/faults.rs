@@ -188,7 +188,7 @@ impl ExternalCluster {
                 Err("skipped, because another fault is active on a node of the shared disk".to_owned());
             return self.faults.done.push(Input::Injected { id, result });
         }
-        let must_hit_all = self.system_file.has_prefix_durability && perjury_runner::cuts_power(&fault);
+        let must_hit_all = self.system_file.has_prefix_durability && fault.properties().cuts_power();
         if must_hit_all && !self.layout.processes.iter().all(is_target) {
             let result = Err("skipped, because another fault is active on a node".to_owned());
             return self.faults.done.push(Input::Injected { id, result });

@@ -454,7 +454,9 @@ impl Environment for ExternalSystem {
     }
 
     fn build_id(&self, record: &TestRecord) -> Option<String> {
-        perjury_results::build_id(&installed::started_files(&self.system_file(record).ok()?))
+        perjury_results::build_id(&crate::build_files::started_files(
+            &self.system_file(record).ok()?,
+        ))
     }
 
     fn redact(&self, record: &TestRecord) -> TestRecord {
@@ -619,7 +621,7 @@ fn describe_timing(record: &TestRecord, system_file: &SystemFile) -> Option<Stri
         (_, false) => "`leader` or `failover` under [node] shortens the wait".to_owned(),
     };
     Some(format!(
-        "timing: at most {}, because each long fault waits up to {} for a failover ({basis})",
+        "timing: at most {}; within that, a long fault waits up to {} for a failover ({basis})",
         time(record.time_limit_ms),
         time(system_file.failover.wait_limit_ms(system_file.reports_leader())),
     ))

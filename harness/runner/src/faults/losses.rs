@@ -5,7 +5,7 @@ use perjury_checker::{Event, EventKind, History};
 use perjury_workloads::prefix::{CLUSTER_POWER_FAILURE, POWER_FAILURE, power_failures};
 use perjury_workloads::{Gap, GapKind};
 
-use super::{FaultContext, FaultSchedule, cuts_power};
+use super::{FaultContext, FaultSchedule};
 use crate::checkpoint::begins_fault;
 use crate::options::MS;
 use perjury_nemesis::ResolvedFault;
@@ -42,7 +42,8 @@ fn last_durable_event(history: &History, max_loss_ns: u64) -> Option<u64> {
 impl FaultSchedule {
     /// Whether a fault may lose the latest writes, if it hits all nodes of a system with prefix durability.
     pub(super) fn loses_writes(&self, fault: &ResolvedFault) -> bool {
-        cuts_power(fault) || self.losses.includes_kills && matches!(fault, ResolvedFault::Kill { .. })
+        fault.properties().cuts_power()
+            || self.losses.includes_kills && matches!(fault, ResolvedFault::Kill { .. })
     }
 
     /// The gap if `max_loss` protected no write in any crash.

@@ -70,12 +70,6 @@ pub(crate) struct FaultSchedule {
     pub(crate) losses: PermittedLoss,
 }
 
-/// Whether a fault's nodes lose their unsynced writes at its injection, and stay down until it is healed.
-pub fn cuts_power(fault: &ResolvedFault) -> bool {
-    let properties = fault.properties();
-    properties.uses_disk && properties.stops_at_once
-}
-
 fn severs(cut: &BTreeSet<Link>, one: Node, other: Node) -> bool {
     [(one, other), (other, one)]
         .iter()

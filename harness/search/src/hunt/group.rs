@@ -3,7 +3,7 @@
 use perjury_results::crash_states::CrashKind;
 use perjury_results::hunt::{FailureTraits, RunGroup};
 use perjury_results::plural;
-use perjury_verdict::output::{FirstPanic, is_reaction_to_fault};
+use perjury_verdict::output::FirstPanic;
 
 use super::line::{HARNESS_ERROR, KeptRun};
 
@@ -83,7 +83,7 @@ impl Group {
         text.extend(
             self.first_panic
                 .iter()
-                .filter(|panic| !had_faults || !is_reaction_to_fault(&panic.to_string()))
+                .filter(|panic| !had_faults || !panic.is_usual_under_faults())
                 .map(|panic| format!("  {panic}\n")),
         );
         text

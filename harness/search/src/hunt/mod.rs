@@ -4,6 +4,7 @@
 
 mod baseline;
 mod choices;
+mod control;
 mod coverage;
 mod crash_budget;
 mod group;

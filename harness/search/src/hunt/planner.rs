@@ -9,6 +9,7 @@ use perjury_nemesis::stream;
 use rand::RngExt;
 
 use super::choices::Recipe;
+use super::control::Controls;
 use super::crash_budget::CrashBudget;
 use super::schedule::Schedule;
 use super::selection::Selection;
@@ -25,6 +26,7 @@ pub(super) struct Planner<'a> {
     selection: Selection<'a>,
     pub budget: CrashBudget,
     has_opening: bool,
+    controls: Controls,
     /// The run that [`Start::Run`] names, if it is one of this hunt.
     pub first: Option<Recipe>,
     runs: u64,
@@ -47,6 +49,7 @@ impl<'a> Planner<'a> {
             selection,
             budget: CrashBudget::default(),
             runs: 0,
+            controls: Controls::default(),
             recipes: BTreeMap::new(),
             has_crash_states: hunt.choices.has_crash_states(),
         }
@@ -70,6 +73,13 @@ impl<'a> Planner<'a> {
             None => self.runs % 2 == 1,
         };
         self.runs += 1;
+        // A given number of runs is for faults.
+        if hunt.limit.is_some()
+            && !is_only
+            && let Some(control) = self.controls.next(seed)
+        {
+            return Some(control);
+        }
         let recipe = match self.first.take() {
             Some(recipe) => recipe,
             None if self.has_crash_states && (is_only || is_due) => self.select_recording(seed, tally, left),
@@ -133,6 +143,7 @@ impl<'a> Planner<'a> {
 
     /// Learns from a run that the tally does not have yet. Returns the reason if the hunt has no crash states from now on.
     pub fn learn(&mut self, spec: &TestSpec, line: &RunLine, tally: &Tally) -> Option<String> {
+        self.controls.learn(spec, line);
         if let Some(recipe) = self.recipes.remove(&spec.seed)
             && coverage::sees_more(&line.coverage, &tally.coverage)
         {
