@@ -224,6 +224,13 @@ impl Classified {
         anomalies
     }
 
+    /// The index of an anomaly's first counterexample.
+    pub fn position_of(&self, anomaly: &Anomaly) -> Option<usize> {
+        let mut kinds = self.kinds.iter().take(self.witnesses.len());
+        kinds
+            .position(|(kind, signature)| *kind == anomaly.kind && *signature == anomaly.signature.as_deref())
+    }
+
     /// The first counterexample of a kind.
     pub fn counterexample(&self, kind: AnomalyKind) -> Option<&crate::Witness> {
         self.witnesses

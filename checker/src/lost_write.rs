@@ -22,6 +22,8 @@ pub(crate) struct Loss {
     pub witness: Witness,
     /// The conclusion, starting in lower case.
     pub sentence: String,
+    /// The id of the write.
+    pub write: usize,
 }
 
 impl<'h> FinalReads<'h> {
@@ -94,6 +96,10 @@ impl<'h> FinalReads<'h> {
             culprit: Some(read.id),
             ..Witness::from_story(story)
         };
-        Some(Loss { witness, sentence })
+        Some(Loss {
+            witness,
+            sentence,
+            write: lost.id,
+        })
     }
 }

@@ -11,9 +11,14 @@ use crate::{names, words};
 
 /// The text of a finding's first counterexample, without what the finding's sentence already says.
 pub(crate) fn counterexample_lines(finding: &Finding, test: &TestRecord) -> Vec<String> {
-    let Some(witness) = finding.witnesses.first() else {
-        return Vec::new();
-    };
+    finding
+        .witnesses
+        .first()
+        .map_or_else(Vec::new, |witness| lines_of(finding, witness, test))
+}
+
+/// The same for any of its counterexamples.
+pub(crate) fn lines_of(finding: &Finding, witness: &Witness, test: &TestRecord) -> Vec<String> {
     let script = script_of(finding, witness);
     if !script.is_empty() {
         return script;

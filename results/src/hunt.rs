@@ -11,7 +11,7 @@ use perjury_checker::Finding;
 use perjury_verdict::output::FirstPanic;
 use serde::{Deserialize, Serialize};
 
-use crate::counterexample::counterexample_lines;
+use crate::counterexample::{counterexample_lines, lines_of};
 use crate::crash_states::{CrashKind, Shapes};
 use crate::failpoints::{Hits, HitsByKind};
 use crate::names::rename_processes;
@@ -143,6 +143,19 @@ pub struct HuntCoverage {
     pub tried: HitsByKind,
     /// Images, by the sequence of file operations at their instant.
     pub shapes: Shapes,
+}
+
+/// The counterexamples of the kinds that a run's headlines are not about, if they are short enough for a list.
+pub fn further_counterexamples(evidence: &crate::Evidence) -> BTreeMap<String, Vec<String>> {
+    const MAX_LINES: usize = 20;
+    let further = evidence
+        .verdict
+        .iter()
+        .flat_map(|verdict| verdict.further_counterexamples());
+    further
+        .map(|(kind, finding, witness)| (kind, lines_of(finding, witness, &evidence.test)))
+        .filter(|(_, lines)| lines.len() <= MAX_LINES)
+        .collect()
 }
 
 /// The headline and the counterexample of a finding that is not in its run's verdict, with the names that the run's report uses.

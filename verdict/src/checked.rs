@@ -7,6 +7,8 @@ use perjury_checker::{Finding, Verdict};
 use perjury_workloads::{Anomaly, AnomalyKind, Gap};
 use serde::{Deserialize, Serialize};
 
+use crate::failure_kinds::describe_further;
+
 /// What one or more checks found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -34,6 +36,9 @@ pub struct Detail {
     /// The signature that earlier versions gave the same failure, if it differs. Their baselines contain it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_signature: Option<String>,
+    /// The index of its counterexample in the finding, if a history shows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub witness: Option<usize>,
 }
 
 impl Checked {
@@ -49,9 +54,21 @@ impl Checked {
 
 impl From<Vec<Classified>> for Checked {
     fn from(classified: Vec<Classified>) -> Self {
+        let details = classified.iter().flat_map(|found| {
+            found.anomalies().into_iter().skip(1).filter_map(|anomaly| {
+                Some(Detail {
+                    witness: Some(found.position_of(&anomaly)?),
+                    description: describe_further(&anomaly),
+                    former_signature: None,
+                    anomaly,
+                })
+            })
+        });
+        let details = details.collect();
         let (findings, anomalies) = anomaly::unzip(classified);
         Checked {
             anomalies,
+            details,
             ..findings.into()
         }
     }

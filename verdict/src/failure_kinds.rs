@@ -5,7 +5,7 @@ pub mod hidden;
 
 use std::collections::BTreeMap;
 
-use perjury_checker::{Finding, Verdict};
+use perjury_checker::{Finding, Verdict, Witness};
 use perjury_workloads::{Anomaly, AnomalyKind, GapKind};
 
 use crate::record::{Excused, SystemFailure, SystemFailureKind, VerdictRecord};
@@ -59,7 +59,27 @@ impl NamedFailure {
     }
 }
 
+/// For an anomaly that its finding's sentence is not about.
+pub(crate) fn describe_further(anomaly: &Anomaly) -> String {
+    format!("The run also shows \"{}\"; see its report.", describe(anomaly))
+}
+
 impl VerdictRecord {
+    /// The kinds of anomalies that are not the first of their finding, each with its own counterexample.
+    pub fn further_counterexamples(&self) -> impl Iterator<Item = (String, &Finding, &Witness)> {
+        self.details.iter().filter_map(|detail| {
+            let finding = self
+                .findings
+                .iter()
+                .find(|one| one.property == detail.anomaly.property)?;
+            Some((
+                describe(&detail.anomaly),
+                finding,
+                finding.witnesses.get(detail.witness?)?,
+            ))
+        })
+    }
+
     fn violations(&self) -> impl Iterator<Item = &Finding> {
         self.findings
             .iter()
@@ -160,7 +180,7 @@ impl VerdictRecord {
             Some(detail) => &detail.description,
             // The finding's sentence is about its first anomaly.
             None if self.anomalies_of(finding).skip(1).any(|later| later == anomaly) => {
-                &format!("The run also shows \"{}\"; see its report.", describe(anomaly))
+                &describe_further(anomaly)
             }
             None => &finding.sentence,
         };

@@ -60,8 +60,10 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
     let others = merged.invalid.iter().filter(|(key, _)| !losses.contains_key(key));
     let room = options.witnesses.saturating_sub(usize::from(!losses.is_empty()));
     let invalid: Vec<_> = others.take(room).collect();
+    let mut losses = Vec::from_iter(losses.into_values());
+    losses.sort_by_key(|loss| (loss.witness.operations.len(), loss.write));
     let losses = losses
-        .into_values()
+        .into_iter()
         .take(options.witnesses - invalid.len())
         .map(|loss| {
             let diagnosis = Diagnosis::new(
@@ -82,13 +84,16 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
         let part = parts.binary_search_by_key(key, |part| part.key).ok()?;
         work(part, &explaining).explain(evidence.clone())
     });
+    let mut witnesses = Vec::from_iter(witnesses.into_iter().flatten());
+    witnesses.sort_by_key(|(witness, _)| witness.operations.len());
     KeyResults {
         invalid: merged.invalid.keys().copied().collect(),
         undecided: merged.is_undecided(),
         finding: merged.finish(
             model.name(),
             parts.len(),
-            losses.chain(witnesses.into_iter().flatten()).collect(),
+            // A loss leads, since it also causes stale reads.
+            losses.chain(witnesses).collect(),
         ),
     }
 }

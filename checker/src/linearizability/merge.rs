@@ -67,14 +67,14 @@ impl<'k> MergedResults<'k> {
         self,
         model: &str,
         keys: usize,
-        mut witnesses: Vec<(Witness, Option<Diagnosis>)>,
+        witnesses: Vec<(Witness, Option<Diagnosis>)>,
     ) -> Classified {
         let verdict = match (self.invalid.len(), self.unknown.len()) {
             (0, 0) => Verdict::Valid,
             (0, _) => Verdict::Unknown,
             _ => Verdict::Invalid,
         };
-        witnesses.sort_by_cached_key(|(witness, _)| witness.operations.len());
+
         let sentence = match verdict {
             Verdict::Valid => {
                 let all = if self.operations > 1 { "All " } else { "" };

@@ -39,6 +39,7 @@ pub fn trials() -> Vec<Trial> {
         scenario("everyday::failure", &[Python], failure),
         scenario("everyday::tracebacks", &[Python], tracebacks),
         scenario("everyday::control_run", &[Python], control_run),
+        scenario("everyday::two_anomalies", &[Python], two_anomalies),
         scenario("everyday::usage", &[Python], usage),
     ]
 }
@@ -102,15 +103,36 @@ fn tracebacks(sandbox: &Sandbox) -> Result<(), Failed> {
 fn control_run(sandbox: &Sandbox) -> Result<(), Failed> {
     prepare(sandbox)?;
     sandbox.edit("kv.py", "http.server.HTTPServer", "import signal\nsignal.signal(signal.SIGALRM, lambda *_: {}['term'])\nsignal.alarm(3)\nhttp.server.HTTPServer.handle_error = lambda *_: {}['term']\nhttp.server.HTTPServer")?;
-    sandbox.edit("kv.toml", "[node]", "[hunt]\nskip = ['crash-states']\n[node]")?;
+    sandbox.edit("kv.toml", r"\[node\]", "[hunt]\nskip = ['crash-states']\n[node]")?;
     sandbox
         .perjury("hunt kv.toml -n pause --interval 500ms -t 4s --for 15 --jobs 1 --rate 50 -s 1")?
         .expect(
             1,
-            &[
-                "under none",
-                "\n?node crashed: KeyError: 'term' at .*needs no fault",
-            ],
+            &["under none", "node crashed: KeyError: 'term' at .*needs no fault"],
+        )
+}
+
+/// The loss has the larger counterexample.
+fn two_anomalies(sandbox: &Sandbox) -> Result<(), Failed> {
+    prepare(sandbox)?;
+    sandbox.edit(
+        "kv.py",
+        "in value}",
+        "in value if key != 'k0' or key not in data}",
+    )?;
+    sandbox.edit(
+        "kv.py",
+        r#"data.get\(key, "null"\)"#,
+        "('null' if key == 'k1' and next(reads) == 9 else data.get(key, 'null'))",
+    )?;
+    sandbox.edit("kv.py", "class ", "reads = iter(range(9999))\nclass ")?;
+    sandbox
+        .perjury(
+            "hunt kv.toml -n pause -w register --keys 2 --fresh-keys off -t 3s --runs 1 --rate 60 -c 2 -s 1",
+        )?
+        .expect(
+            1,
+            &["(?s)linearizability: lost write: 1 run.*stale read: 1 run.*read k1.*shrink: .*--kind"],
         )
 }
 

@@ -174,6 +174,7 @@ impl Integrity {
                     continue;
                 }
                 let detail = Detail {
+                    witness: None,
                     anomaly: Anomaly {
                         property: INTEGRITY.to_owned(),
                         kind: AnomalyKind::OwnCheck,

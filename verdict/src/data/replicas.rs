@@ -331,6 +331,7 @@ pub(super) fn check(sets: &[ReplicaSet], checked: &mut Checked) {
             signature: None,
         };
         checked.details.extend(witnesses.iter().map(|witness| Detail {
+            witness: None,
             anomaly: anomaly.clone(),
             description: witness.story[0].clone(),
             former_signature: None,

@@ -119,6 +119,7 @@ impl Outcome {
             };
             checked.anomalies.push(anomaly.clone());
             checked.details.push(Detail {
+                witness: None,
                 anomaly,
                 description: violation.story.swap_remove(0),
                 former_signature: violation.former_signature,

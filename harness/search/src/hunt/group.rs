@@ -89,13 +89,16 @@ impl Group {
         text
     }
 
+    pub fn describe_shrink(&self, shrink: ShrinkCommand<'_>) -> String {
+        self.to_record(shrink)
+            .shrink
+            .map(|command| format!("  shrink: {command}\n"))
+            .unwrap_or_default()
+    }
+
     pub fn describe_run(&self, shrink: ShrinkCommand<'_>) -> String {
         let mut text = format!("  rerun: {}\n", self.first.again);
-        text.extend(
-            self.to_record(shrink)
-                .shrink
-                .map(|command| format!("  shrink: {command}\n")),
-        );
+        text += &self.describe_shrink(shrink);
         text.extend(
             self.first
                 .stored

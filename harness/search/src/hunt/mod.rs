@@ -20,14 +20,14 @@ mod tally;
 mod tests;
 mod totals;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use perjury_engine::{Environment, Error, Result, TestSpec};
 use perjury_external::credentials;
-use perjury_results::hunt::{HuntCoverage, HuntCrashStates, describe_finding};
+use perjury_results::hunt::{HuntCoverage, HuntCrashStates, describe_finding, further_counterexamples};
 use perjury_results::{Evidence, RunOutcome, plural};
 use perjury_runner::exit;
 use perjury_verdict::NamedFailure;
@@ -143,7 +143,10 @@ impl Examined {
             .as_ref()
             .map(|evidence| hidden::find(evidence, is_known, launcher))
             .unwrap_or_default();
-        let (mut found, mut counterexamples) = (Vec::new(), BTreeMap::new());
+        let (mut found, mut counterexamples) = (
+            Vec::new(),
+            evidence.as_ref().map(further_counterexamples).unwrap_or_default(),
+        );
         for (kind, finding) in hidden.found {
             let (description, counterexample) = describe_finding(finding, test);
             counterexamples.insert(kind.clone(), counterexample);

@@ -316,6 +316,8 @@ impl Tally {
             let mut lines = group.describe();
             if previous.replace(&group.first.again) != Some(&group.first.again) {
                 lines += &group.describe_run(shrink);
+            } else {
+                lines += &group.describe_shrink(shrink);
             }
             text += &match group.is_related {
                 true => format!(
