@@ -102,13 +102,16 @@ fn tracebacks(sandbox: &Sandbox) -> Result<(), Failed> {
 
 fn control_run(sandbox: &Sandbox) -> Result<(), Failed> {
     prepare(sandbox)?;
-    sandbox.edit("kv.py", "http.server.HTTPServer", "import signal\nsignal.signal(signal.SIGALRM, lambda *_: {}['term'])\nsignal.alarm(3)\nhttp.server.HTTPServer.handle_error = lambda *_: {}['term']\nhttp.server.HTTPServer")?;
+    sandbox.edit("kv.py", r"(?m)^http.*", "import threading, time\nthreading.Thread(target=http.server.HTTPServer(('127.0.0.1', int(sys.argv[1])), Handler).serve_forever, daemon=True).start()\ntime.sleep(3)\n{}['term']")?;
     sandbox.edit("kv.toml", r"\[node\]", "[hunt]\nskip = ['crash-states']\n[node]")?;
     sandbox
         .perjury("hunt kv.toml -n pause --interval 500ms -t 4s --for 15 --jobs 1 --rate 50 -s 1")?
         .expect(
             1,
-            &["under none", "node crashed: KeyError: 'term' at .*needs no fault"],
+            &[
+                "under none",
+                "node crashed: KeyError term at kv.py:.*needs no fault",
+            ],
         )
 }
 

@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_nemesis::kinds;
-use perjury_verdict::failure_kinds::CRASH;
-use perjury_verdict::output::{ReportKind, parse_report};
 use perjury_workloads::AnomalyKind;
 use serde::{Deserialize, Serialize};
 
@@ -51,17 +49,10 @@ impl FailureTraits {
             let anomaly = anomalies
                 .iter()
                 .find(|one| perjury_verdict::failure_kinds::describe(one) == failure.kind);
-            let crash = verdict.system_failures.iter().find(|one| {
-                one.signature
-                    .as_ref()
-                    .is_some_and(|own| failure.kind == format!("{CRASH}: {own}"))
-            });
             let traits = FailureTraits {
                 faults: evidence.crashes.is_none().then(|| families.collect()),
                 anomaly: anomaly.map(|one| one.kind),
-                title: crash
-                    .and_then(|one| exception_in(&one.reason))
-                    .map(|error| format!("{CRASH}: {error}")),
+                title: title_of(&failure.kind),
             };
             (failure.kind, traits)
         });
@@ -96,16 +87,16 @@ impl FailureTraits {
     }
 }
 
-/// The last exception in a quoted log. The kind of a crash has only a report's first line, which in Python is always the same.
-fn exception_in(reason: &str) -> Option<String> {
-    let lines = Vec::from_iter(reason.lines().skip(1));
-    let report = (0..lines.len()).rev().find_map(|first| {
-        let margin = &lines[first][..lines[first].len() - lines[first].trim_start().len()];
-        parse_report(
-            &mut lines[first..]
-                .iter()
-                .map(|line| line.strip_prefix(margin).unwrap_or(line).to_owned()),
-        )
-    })?;
-    (report.kind != ReportKind::Panic).then(|| words::sanitize(&report.summary, 200))
+/// Reorders the kind of a Python traceback, so that it begins with the exception. Distinct kinds keep distinct titles.
+fn title_of(kind: &str) -> Option<String> {
+    const TRACEBACK: &str = "Traceback most recent call last ";
+    let (class, tracebacks) = kind.split_once(TRACEBACK)?;
+    let exceptions = tracebacks
+        .split(TRACEBACK)
+        .map(str::trim)
+        .map(|one| match one.split_once(' ') {
+            Some((location, error)) if location.contains(':') => format!("{error} at {location}"),
+            _ => one.to_owned(),
+        });
+    Some(class.to_owned() + &Vec::from_iter(exceptions).join(", then "))
 }

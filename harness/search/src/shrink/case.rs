@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use perjury_checker::{Finding, Verdict};
 use perjury_nemesis::faults::failpoint::During;
 use perjury_nemesis::{Node, Plan, PlanStep, StepKind};
-use perjury_results::Evidence;
+use perjury_results::{Evidence, VerdictRecord};
 use perjury_runner::Phase;
 use perjury_workloads::table::{Step, parse_program};
 
@@ -358,7 +358,7 @@ pub struct Moment {
 
 impl Moment {
     /// The moments of the counterexamples or crashes, the most telling first; or else the end of the main phase.
-    pub fn all(evidence: &Evidence) -> Vec<Self> {
+    pub fn all(evidence: &Evidence, kind: &str) -> Vec<Self> {
         let start = |wanted| {
             evidence
                 .phases()
@@ -386,7 +386,19 @@ impl Moment {
             .and_then(|verdict| verdict.findings.iter().find(is_timed))
             .into_iter()
             .flat_map(|finding| &finding.witnesses);
-        let proofs = witnesses.filter_map(|witness| {
+        // Another kind of anomaly may have another cause.
+        let further = Vec::from_iter(
+            verdict
+                .into_iter()
+                .flat_map(VerdictRecord::further_counterexamples),
+        );
+        let own = further
+            .iter()
+            .find(|(other, ..)| other == kind)
+            .map(|(.., witness)| *witness);
+        let first = witnesses
+            .take_while(|witness| own.is_none() && further.iter().all(|(.., other)| other != witness));
+        let proofs = first.chain(own).filter_map(|witness| {
             let operations = witness.operations.iter();
             let times = operations.map(|one| one.completion.at.map_or(one.invoked.time, |at| at.time));
             let last = times.clone().max()?;

@@ -186,7 +186,7 @@ pub fn shrink(
     let is_complete = shrinker.shrink_program(evidence)
         || search(
             &original,
-            &Moment::all(evidence),
+            &Moment::all(evidence, &shrinker.kind),
             Cluster::of(evidence),
             &mut shrinker,
         )

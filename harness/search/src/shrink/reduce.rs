@@ -96,7 +96,13 @@ pub fn search(original: &Case, moments: &[Moment], cluster: Cluster, trials: &mu
             while let Some(better) = race(&best.narrower(), rule, trials)? {
                 best = better;
             }
-            best = remove_faults(best, rule, trials)?;
+            let start = best.clone();
+            // Without its one short fault, a case saves too little to be worth a rarer failure.
+            best = remove_faults(
+                best,
+                if shortcuts.contains(&start) { STRICT } else { rule },
+                trials,
+            )?;
             // With fewer faults the failure may only be rarer, so the time that is left goes into more tries.
             for factor in [2, 4] {
                 if best.fault_ids().len() > FEW_FAULTS {
@@ -110,7 +116,13 @@ pub fn search(original: &Case, moments: &[Moment], cluster: Cluster, trials: &mu
                     )?;
                 }
             }
-            return finish(best, original, cluster, trials);
+            let mut fallbacks = Vec::from_iter(best.stretched().into_iter().chain([start]));
+            fallbacks.retain(|case| {
+                *case != best
+                    && case.time_limit_ms <= original.time_limit_ms
+                    && case.fault_ids().len() <= FEW_FAULTS
+            });
+            return finish(best, fallbacks, cluster, trials);
         }
         starts.push(original.clone());
         starts.dedup();
@@ -118,15 +130,12 @@ pub fn search(original: &Case, moments: &[Moment], cluster: Cluster, trials: &mu
     Some(())
 }
 
-/// Tidies a case that fails reliably. Any other case is repeated instead, since tidying would make its failure rarer still.
-fn finish(best: Case, original: &Case, cluster: Cluster, trials: &mut dyn Trials) -> Option<()> {
-    let stretched = best
-        .stretched()
-        .filter(|case| case.time_limit_ms <= original.time_limit_ms);
+/// Tidies a case that fails reliably, or else such a fallback. Any other case is repeated, since tidying would make its failure rarer still.
+fn finish(best: Case, fallbacks: Vec<Case>, cluster: Cluster, trials: &mut dyn Trials) -> Option<()> {
     let candidates: Vec<Case> = [best.clone()]
         .into_iter()
         .chain(best.aimed(cluster))
-        .chain(stretched)
+        .chain(fallbacks)
         .collect();
     let Some(mut best) = race(&candidates, RELIABLE, trials)? else {
         return repeat(&best, cluster, trials);
