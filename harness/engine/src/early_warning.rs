@@ -18,7 +18,7 @@ use crate::spec::TestSpec;
 /// It gives up if it falls behind by this many events.
 const BACKLOG: usize = 20_000;
 
-/// A shortened test still takes this long, so that an early stale read does not hide what a failover loses.
+/// A shortened test still takes this long, so that its report has operations to compare.
 const MIN_MAIN_MS: u64 = 25_000;
 
 #[derive(Default)]
@@ -65,7 +65,7 @@ impl EarlyWarning {
                 let on = key.as_ref().map(|key| format!(" on {key}")).unwrap_or_default();
                 let next = if self.ends_test {
                     runner.end_early(MIN_MAIN_MS);
-                    "the test will end early, since it has no --time-limit"
+                    "the test may end early, after a failover"
                 } else {
                     "--stop-on-violation would end the test here"
                 };

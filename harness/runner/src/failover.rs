@@ -389,10 +389,14 @@ impl FailoverWatch {
         self.availability
     }
 
+    pub(crate) fn has_failed_over(&self) -> bool {
+        !self.availability.failovers.is_empty() || self.experience.served_without_leader
+    }
+
     fn gap(&self) -> Option<String> {
         const LONGER: &str = "Omit --interval, --time-limit and --plan, or use longer times";
         let seen = &self.experience;
-        if !self.availability.failovers.is_empty() || seen.served_without_leader {
+        if self.has_failed_over() {
             return None;
         }
         let assumed_ns = self.failover.assumed_ms() * MS;

@@ -29,7 +29,7 @@ pub(crate) struct Pacing {
     differs: bool,
     /// Only if faults wait for an inferred leader.
     leader_wait: Option<LeaderWait>,
-    /// From this time on, a recovery ends the plan, once it has had every kind of fault.
+    /// From this time on, a recovery ends the plan, once it has had a failover and every kind of fault.
     pub(crate) early_end_ms: Option<u64>,
 }
 
@@ -105,10 +105,13 @@ impl Pacing {
         self.differs.then_some((self.realized, main_ms))
     }
 
-    fn ends_early(&self, ended: Wait, faults: &FaultSchedule, elapsed_ms: u64) -> bool {
+    /// An early stale read must not hide what a failover loses.
+    fn ends_early(&self, ended: Wait, plan: &PlanContext<'_>, elapsed_ms: u64) -> bool {
         self.early_end_ms.is_some_and(|at_ms| at_ms <= elapsed_ms)
             && ended.until == Until::Recovery
-            && faults.due_kinds(false) == faults.due_kinds(true)
+            && plan.watch.is_some_and(FailoverWatch::has_failed_over)
+            && plan.faults.missing_upgrades() == 0
+            && plan.faults.due_kinds(false) == plan.faults.due_kinds(true)
     }
 
     /// Whether the plan has not reached its end.
@@ -138,7 +141,7 @@ impl Pacing {
                     self.waiting = false;
                     self.waited_ms = elapsed_ms - wait.at_ms;
                     self.waits.pop_front();
-                    if self.waits.is_empty() || self.ends_early(wait, plan.faults, elapsed_ms) {
+                    if self.waits.is_empty() || self.ends_early(wait, plan, elapsed_ms) {
                         return true;
                     }
                 }

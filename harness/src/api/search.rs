@@ -211,7 +211,7 @@ impl Test {
         let shrunk = shrink::shrink(&failure.evidence, &options, &launcher, &Events::new(print_event))
             .map_err(Error::of_engine)?;
         print_line(&format!("reproduced: {}", shrunk.rate()));
-        if shrunk.required_passes.is_some() {
+        if shrunk.proof.is_some() {
             print_line(&format!("regression file: {}", options.regression.display()));
         }
         shrunk.kept.map(Report::read).transpose()

@@ -100,11 +100,15 @@ pub fn apply_section(command: Command, file: &Path, only: Option<&str>) -> Resul
     Ok(command)
 }
 
+fn long_names(arg: &clap::Arg) -> impl Iterator<Item = &str> {
+    arg.get_long_and_visible_aliases().into_iter().flatten()
+}
+
 /// The options of a command: id and long name.
 fn options_of(command: &Command) -> Vec<(String, String)> {
     command
         .get_arguments()
-        .filter_map(|arg| Some((arg.get_id().to_string(), arg.get_long()?.to_owned())))
+        .flat_map(|arg| long_names(arg).map(|name| (arg.get_id().to_string(), name.to_owned())))
         .filter(|(_, long)| long != "help")
         .collect()
 }
@@ -114,7 +118,7 @@ fn refusal_reason(command: &Command, section: &str, name: &str, values: &[String
     let arg = command
         .find_subcommand(section)?
         .get_arguments()
-        .find(|arg| arg.get_long() == Some(name))?;
+        .find(|arg| long_names(arg).any(|long| long == name))?;
     if !arg.get_action().takes_values() {
         let flag = matches!(values, [value] if value == "true" || value == "false");
         return (!flag).then(|| format!("{name:?} must be true or false"));

@@ -74,6 +74,17 @@ fn failure(sandbox: &Sandbox) -> Result<(), Failed> {
         .perjury(test)?
         .expect(1, &["(?s)anomaly seen on k.*clients stop"])?;
     assert_ne!(first, build()?);
+    let run = sandbox.path("runs/latest").canonicalize()?;
+    let shrink = |jobs| {
+        sandbox.perjury(&format!(
+            "shrink {} --for 1 --jobs {jobs} --store runs",
+            run.display()
+        ))
+    };
+    shrink(2)?.expect(0, &["prove a fix in 28 runs"])?;
+    let better = fs::read(run.join("regression.json"))?;
+    shrink(1)?.expect(0, &["is unchanged", "prove a fix in 28 runs"])?;
+    assert_eq!(better, fs::read(run.join("regression.json"))?);
     Ok(())
 }
 
@@ -154,6 +165,10 @@ fn usage(sandbox: &Sandbox) -> Result<(), Failed> {
     ] {
         sandbox.perjury(command)?.expect(code, &[pattern])?;
     }
+    fs::write(sandbox.path("perjury.toml"), "[test]\nfor = 3")?;
+    sandbox
+        .perjury("test --env sim")?
+        .expect(0, &["--time-limit 3s"])?;
     sandbox.edit("kv.toml", "kv.py", "-m kv")?;
     sandbox
         .perjury("try kv.toml")?

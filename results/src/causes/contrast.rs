@@ -94,7 +94,9 @@ impl<'e> Contrast<'e> {
                 0.0
             }
         };
-        Some(bad * (term(share, pooled) + term(1.0 - share, 1.0 - pooled)))
+        let divergence = |seen: f64| term(seen, pooled) + term(1.0 - seen, 1.0 - pooled);
+        // Either group can count as the sample, and the smaller one gives the better bound.
+        Some((bad * divergence(share)).max(good * divergence(others / good)))
     }
 
     /// The strongest feature, if it is significant after a Bonferroni correction. Ties go to the first.

@@ -86,6 +86,14 @@ fn routine(number: u64) -> String {
 }
 
 #[test]
+fn a_few_survivors_suffice_for_a_clue() {
+    let text = summary(losing(|number| number >= 12), |number| {
+        ["applied", "skipped"][usize::from(number >= 12)].to_owned()
+    });
+    assert!(text.contains("`skipped` around all 388 lost writes"), "{text}");
+}
+
+#[test]
 fn losses_are_related_to_a_fault() {
     for (lost, relation) in [
         (100..110, "within 0.5 s after the end of"),

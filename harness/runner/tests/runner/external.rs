@@ -309,6 +309,25 @@ fn a_plan_that_ends_early_completes_its_long_fault_and_is_never_valid() {
         );
         assert_eq!((summary.outcome, paced.plan.steps.len()), (expected, 2));
     }
+    // Without a visible leader, any node may be the one whose isolation loses writes.
+    let hidden = System {
+        reports_leader: false,
+        forwards: true,
+        ..SYNCHRONOUS
+    };
+    let [whole, asked] = [None, Some(0)].map(|early_end_ms| {
+        partitioned(
+            System {
+                early_end_ms,
+                failover: Failover::WithinMs(1_000),
+                timeout_ms: 600_000,
+                ..hidden
+            },
+            1,
+        )
+        .1
+    });
+    assert_eq!(whole, asked);
 }
 
 #[test]

@@ -73,7 +73,7 @@ impl<'a> Planner<'a> {
             None => self.runs % 2 == 1,
         };
         self.runs += 1;
-        // A given number of runs is for faults.
+        // With only `--runs`, every run is for faults.
         if hunt.limit.is_some()
             && !is_only
             && let Some(control) = self.controls.next(seed)

@@ -13,6 +13,25 @@ pub(super) const MEASURED_RUNS: usize = 10;
 const MEASURED_HITS: usize = 7;
 const MAX_MEASURED_RUNS: usize = 40;
 
+/// What it takes to prove a fix.
+#[derive(Clone, Copy)]
+pub struct Proof {
+    /// How many runs have to pass.
+    pub runs: u32,
+    /// Their expected time.
+    pub time: Duration,
+}
+
+impl Proof {
+    pub(super) fn new(rate: Rate, run_time: Duration) -> Self {
+        let runs = rate.required_passes();
+        Proof {
+            runs,
+            time: run_time * runs,
+        }
+    }
+}
+
 #[derive(Clone, Copy, Default)]
 pub(super) struct Score {
     pub hits: usize,
@@ -69,7 +88,7 @@ impl Gate {
         let run = Duration::from_millis(self.case.time_limit_ms) + overhead;
         score
             .rate()
-            .map_or(Duration::MAX, |rate| run * rate.required_passes())
+            .map_or(Duration::MAX, |rate| Proof::new(rate, run).time)
     }
 }
 
@@ -119,6 +138,12 @@ impl Gates {
         accepted
             .min_by_key(|gate| gate.time_to_prove(gate.forecast(), overhead))
             .filter(|gate| gate.missing_runs() > 0)
+    }
+
+    pub fn is_measured(&self, case: &Case) -> bool {
+        self.0
+            .iter()
+            .any(|gate| gate.case == *case && gate.measured.tries > 0)
     }
 
     /// The best of the cases that were measured.

@@ -25,6 +25,7 @@ use aim::Cluster;
 pub use case::Case;
 use case::Moment;
 use failed_runs::{FailedRun, FailedRuns};
+pub use gates::Proof;
 use gates::{Gates, MEASURED_RUNS, Score};
 use reduce::{Trials, search};
 
@@ -76,10 +77,8 @@ pub struct Shrunk {
     pub kept: Option<RunFolder>,
     /// The bug report. `None` if the failure did not recur and an earlier result was left in place.
     pub bug_report: Option<PathBuf>,
-    /// How many runs its regression file needs. `None` if no measured run failed, so that none was written.
-    pub required_passes: Option<u32>,
-    /// How long one run of the result takes.
-    pub run_time: Duration,
+    /// What its regression file needs. `None` if no measured run failed, so that none was written.
+    pub proof: Option<Proof>,
     /// The command that runs the result.
     pub command: String,
 }
@@ -210,10 +209,9 @@ pub fn shrink(
     let seed = shrinker.example.as_ref().unwrap_or(evidence).test.seed;
     let [command, portable_command] = [&options.output, Path::new("plan.json")]
         .map(|plan| shrinker.spec(&shrinker.best, plan, seed).command());
-    let required_passes = shrinker.write_regression(score);
+    let proof = shrinker.write_regression(score, &evidence.test.id);
     let mut shrunk = Shrunk {
-        required_passes: None,
-        run_time: shrinker.expected_time(&shrinker.best),
+        proof: None,
         bug_report: shrinker.save()?.then(|| options.output.with_extension("md")),
         kind: shrinker.kind,
         original,
@@ -241,7 +239,7 @@ pub fn shrink(
             plural(shrunk.runs, "run")
         ));
     }
-    shrunk.required_passes = required_passes?;
+    shrunk.proof = proof?;
     Ok(shrunk)
 }
 
@@ -328,8 +326,8 @@ impl Shrinker<'_> {
         Ok(may_write)
     }
 
-    /// Writes the regression file if a measured run failed, and returns how many passes it needs.
-    fn write_regression(&self, score: Score) -> Result<Option<u32>> {
+    /// Writes the regression file if a measured run failed, and returns what a fix needs to pass it.
+    fn write_regression(&self, score: Score, run_id: &str) -> Result<Option<Proof>> {
         // The stored spec of a run has no credentials.
         let spec = self
             .example
@@ -350,8 +348,25 @@ impl Shrinker<'_> {
             self.events,
         )?;
         file.program.clone_from(&self.best.program);
+        let proof = Proof::new(rate, self.expected_time(&self.best));
+        if let Some(earlier) = self
+            .earlier_proof(&file.failure, run_id)
+            .filter(|earlier| earlier.time < proof.time)
+        {
+            self.events
+                .note("the earlier regression file proves a fix sooner, and is unchanged");
+            return Ok(Some(earlier));
+        }
         replace_file(&self.options.regression, file.to_text()?.as_bytes())?;
-        Ok(Some(rate.required_passes()))
+        Ok(Some(proof))
+    }
+
+    /// That of an existing regression file in the run's own folder. A file elsewhere may be about another bug.
+    fn earlier_proof(&self, failure: &str, run_id: &str) -> Option<Proof> {
+        let path = self.options.regression.canonicalize().ok()?;
+        let (file, spec) = RegressionFile::parse(&std::fs::read(&path).ok()?).ok()?;
+        let is_own = path.parent()?.to_string_lossy().ends_with(run_id) && file.failure == failure;
+        is_own.then_some(Proof::new(file.reproduced, spec.time_limit? + self.overhead))
     }
 
     /// Runs cases at once, each from the output file if that has it, or else from a temporary plan.
@@ -505,10 +520,12 @@ impl Shrinker<'_> {
 
     /// Chooses among the measured cases. Returns its score, and the stored run of one of its failures.
     fn choose(&mut self) -> (Score, Option<RunFolder>) {
+        // Ctrl-C keeps the smallest case, unless it is known to be worse.
+        let may_replace = !self.launcher.is_interrupted() || self.gates.is_measured(&self.best);
         let Some(gate) = self
             .gates
             .best(self.overhead)
-            .filter(|gate| gate.measured.hits > 0 || gate.case == self.best)
+            .filter(|gate| gate.case == self.best || gate.measured.hits > 0 && may_replace)
         else {
             return Default::default();
         };

@@ -76,7 +76,7 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
     });
     let shrunk = shrink::shrink(&evidence, &options, &children, &events)?;
     let code = report(&shrunk, &evidence, &options, args.json)?;
-    let lacks_file = args.regression.is_some() && shrunk.required_passes.is_none();
+    let lacks_file = args.regression.is_some() && shrunk.proof.is_none();
     Ok(if lacks_file { exit::UNKNOWN } else { code })
 }
 
@@ -135,7 +135,7 @@ fn report(shrunk: &Shrunk, original: &Evidence, options: &Options, as_json: bool
             "property": kind, "before": size(&shrunk.original), "after": size(&shrunk.best), "runs": runs,
             "reproduced": hits, "tries": tries, "file": plan, "bug_report": text_file,
             "folder": kept.as_ref().map(RunFolder::path), "again": command,
-            "regression": shrunk.required_passes.map(|_| &options.regression),
+            "regression": shrunk.proof.map(|_| &options.regression),
         });
         writeln!(out, "{json}")?;
     } else {
@@ -153,13 +153,13 @@ fn report(shrunk: &Shrunk, original: &Evidence, options: &Options, as_json: bool
                 .map(|folder| format!("report: {}", folder.report_path().display())),
         );
         lines.push(format!("rerun: {command}"));
-        if let Some(passes) = shrunk.required_passes {
+        if let Some(proof) = shrunk.proof {
             let file = options.regression.display().to_string();
             lines.push(format!("regression file: {file}"));
             lines.push(format!(
                 "prove a fix in {} (about {}): {} {}",
-                plural(passes.into(), "run"),
-                regression::describe_wait(shrunk.run_time * passes),
+                plural(proof.runs.into(), "run"),
+                regression::describe_wait(proof.time),
                 program_invocation("regress"),
                 shell_quote(&file)
             ));
