@@ -7,8 +7,6 @@ use perjury_checker::{Finding, Verdict};
 use perjury_workloads::{Anomaly, AnomalyKind, Gap};
 use serde::{Deserialize, Serialize};
 
-use crate::failure_kinds::describe_further;
-
 /// What one or more checks found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -58,7 +56,10 @@ impl From<Vec<Classified>> for Checked {
             found.anomalies().into_iter().skip(1).filter_map(|anomaly| {
                 Some(Detail {
                     witness: Some(found.position_of(&anomaly)?),
-                    description: describe_further(&anomaly),
+                    description: format!(
+                        "Also found in this run: {}.",
+                        anomaly.kind.name().unwrap_or(&anomaly.property)
+                    ),
                     former_signature: None,
                     anomaly,
                 })

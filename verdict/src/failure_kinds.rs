@@ -59,11 +59,6 @@ impl NamedFailure {
     }
 }
 
-/// For an anomaly that its finding's sentence is not about.
-pub(crate) fn describe_further(anomaly: &Anomaly) -> String {
-    format!("The run also shows \"{}\"; see its report.", describe(anomaly))
-}
-
 impl VerdictRecord {
     /// The kinds of anomalies that are not the first of their finding, each with its own counterexample.
     pub fn further_counterexamples(&self) -> impl Iterator<Item = (String, &Finding, &Witness)> {
@@ -180,7 +175,7 @@ impl VerdictRecord {
             Some(detail) => &detail.description,
             // The finding's sentence is about its first anomaly.
             None if self.anomalies_of(finding).skip(1).any(|later| later == anomaly) => {
-                &describe_further(anomaly)
+                &format!("The run also shows \"{}\"; see its report.", describe(anomaly))
             }
             None => &finding.sentence,
         };

@@ -11,7 +11,6 @@ use perjury_results::TestRecord;
 use perjury_runner::{Notice, Phase, Runner};
 use perjury_workloads::prefix::permits_loss;
 
-use crate::environment::Environment;
 use crate::events::Events;
 use crate::spec::TestSpec;
 
@@ -30,14 +29,17 @@ pub(crate) struct EarlyWarning {
 
 impl EarlyWarning {
     /// `None` if it would have no effect, or the workload is checked only afterwards.
-    pub fn of(environment: &dyn Environment, record: &TestRecord, events: &Events) -> Option<Self> {
+    pub fn of(
+        record: &TestRecord,
+        events: &Events,
+        checker: impl FnOnce() -> Option<Box<dyn Watch>>,
+    ) -> Option<Self> {
         let ends_test = record.waits.iter().any(|wait| wait.until == Until::Recovery)
             && TestSpec::of_record(record).is_some_and(|spec| spec.time_limit.is_none());
         if record.environment == "sim" || record.stop_on_violation || !(ends_test || events.is_watched) {
             return None;
         }
-        let workload = crate::checks::workload_of(environment, record).ok()?;
-        Some(Self::start(workload.online_checker()?, ends_test))
+        Some(Self::start(checker()?, ends_test))
     }
 
     fn start(mut checker: Box<dyn Watch>, ends_test: bool) -> Self {

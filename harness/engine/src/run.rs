@@ -120,7 +120,11 @@ fn run_cluster(
     let mut notices = NoticeWriter::new(writer);
     let mut write = |notice: &Notice| notices.write_notice(notice);
     let mut context = RunContext::new(record, logs, events, options.check_limit, &mut write);
-    context.early_warning = EarlyWarning::of(environment, planned, events);
+    context.early_warning = EarlyWarning::of(planned, events, || {
+        crate::checks::workload_of(environment, planned)
+            .ok()?
+            .online_checker()
+    });
     let ran = environment.run(planned, &mut context);
     events.send(Event::Stopped);
     let mut ran = ran?;

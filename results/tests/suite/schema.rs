@@ -157,6 +157,7 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
             });
         }
         verdict.details.push(Detail {
+            witness: None,
             anomaly: verdict.anomalies[0].clone(),
             description: String::new(),
             former_signature: Some(String::new()),

@@ -247,38 +247,28 @@ impl Case {
         (case != *self).then_some(case)
     }
 
-    /// With another time between each two steps, from the former one and whether a fault is active.
-    fn retimed(&self, new_gap: impl Fn(u64, bool) -> u64) -> Self {
+    /// With at most this time between two steps, or half of it while no fault is active.
+    fn capped_at(&self, cap_ms: u64) -> Self {
         let (mut case, mut active, mut previous_ms, mut now_ms) = (self.clone(), 0, 0, 0);
+        let cap = |gap_ms: u64, active| gap_ms.min(if active > 0 { cap_ms } else { cap_ms / 2 });
         for step in &mut case.plan.steps {
-            now_ms += new_gap(step.at_ms - previous_ms, active > 0);
+            now_ms += cap(step.at_ms - previous_ms, active);
             active += if step.what == StepKind::Heal { -1 } else { 1 };
             previous_ms = std::mem::replace(&mut step.at_ms, now_ms);
         }
-        case.time_limit_ms =
-            MIN_TIME_LIMIT_MS.max(now_ms + new_gap(self.time_limit_ms - previous_ms, active > 0));
+        case.time_limit_ms = MIN_TIME_LIMIT_MS.max(now_ms + cap(self.time_limit_ms - previous_ms, active));
         case
-    }
-
-    /// Whether it has faults, and only the plan decides how long they take.
-    fn has_timed_faults(&self) -> bool {
-        !self.plan.steps.is_empty() && self.points().is_empty()
     }
 
     /// Much shorter variants, the shortest first. Every later run gains from one, and a miss costs little.
     pub(super) fn capped(&self) -> Vec<Self> {
-        let cap = |cap_ms: u64| {
-            self.retimed(|gap_ms, is_active| gap_ms.min(if is_active { cap_ms } else { cap_ms / 2 }))
-        };
-        let mut cases = Vec::from(FAULT_CAPS_MS.map(cap));
-        cases.retain(|case| self.has_timed_faults() && 4 * case.time_limit_ms <= 3 * self.time_limit_ms);
+        // A fault at a failpoint takes as long as the node needs to reach it.
+        if self.plan.steps.is_empty() || !self.points().is_empty() {
+            return Vec::new();
+        }
+        let mut cases = Vec::from(FAULT_CAPS_MS.map(|cap_ms| self.capped_at(cap_ms)));
+        cases.retain(|case| 4 * case.time_limit_ms <= 3 * self.time_limit_ms);
         cases
-    }
-
-    /// With faults of twice the length, for a failover that only sometimes fits into them.
-    pub(super) fn stretched(&self) -> Option<Self> {
-        self.has_timed_faults()
-            .then(|| self.retimed(|gap_ms, is_active| if is_active { 2 * gap_ms } else { gap_ms }))
     }
 
     /// Without the faults that begin after a moment.

@@ -338,7 +338,6 @@ impl Shrinker<'_> {
                 .note("no regression file was written, because no measured run failed");
             return Ok(None);
         };
-
         let mut file = RegressionFile::new(
             &spec,
             self.best.plan.clone(),

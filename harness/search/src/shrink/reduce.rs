@@ -78,31 +78,31 @@ pub fn search(original: &Case, moments: &[Moment], cluster: Cluster, trials: &mu
         others.filter(|case| !case.points().is_empty()).take(FEW_FAULTS),
     );
     starts.push(cut.clone());
-    let shortcuts = starts[0].capped();
-    let mut shortened = race(&shortcuts, QUICK, trials)?;
+    let first = starts[0].clone();
+    let shortcuts = first.capped();
+    if let Some(short) = race(&shortcuts, QUICK, trials)? {
+        // Without its one short fault, a case saves too little to be worth a rarer failure.
+        let best = remove_faults(short.clone(), STRICT, trials)?;
+        // A failover may fit into it only sometimes.
+        let longer = shortcuts
+            .into_iter()
+            .skip_while(|case| *case != short)
+            .chain([first]);
+        return finish(best, longer.take(2).collect(), cluster, trials);
+    }
     let trimmed = Vec::from_iter(starts.iter().take(2).filter_map(Case::trimmed));
     starts.splice(..0, trimmed);
     // A rare failure gets more tries, and the faults after the violation as further chances.
     for misses in [2, 4, 8] {
         let rule = Rule { hits: 2, misses };
-        let start = match shortened.take() {
-            None => race(&starts, rule, trials)?,
-            found => found,
-        };
-        if let Some(mut best) = start {
-            let mut capped = best.capped();
+        if let Some(start) = race(&starts, rule, trials)? {
+            let mut capped = start.capped();
             capped.retain(|case| !shortcuts.contains(case));
-            best = race(&capped, QUICK, trials)?.unwrap_or(best);
+            let mut best = race(&capped, QUICK, trials)?.unwrap_or_else(|| start.clone());
             while let Some(better) = race(&best.narrower(), rule, trials)? {
                 best = better;
             }
-            let start = best.clone();
-            // Without its one short fault, a case saves too little to be worth a rarer failure.
-            best = remove_faults(
-                best,
-                if shortcuts.contains(&start) { STRICT } else { rule },
-                trials,
-            )?;
+            best = remove_faults(best, rule, trials)?;
             // With fewer faults the failure may only be rarer, so the time that is left goes into more tries.
             for factor in [2, 4] {
                 if best.fault_ids().len() > FEW_FAULTS {
@@ -116,13 +116,7 @@ pub fn search(original: &Case, moments: &[Moment], cluster: Cluster, trials: &mu
                     )?;
                 }
             }
-            let mut fallbacks = Vec::from_iter(best.stretched().into_iter().chain([start]));
-            fallbacks.retain(|case| {
-                *case != best
-                    && case.time_limit_ms <= original.time_limit_ms
-                    && case.fault_ids().len() <= FEW_FAULTS
-            });
-            return finish(best, fallbacks, cluster, trials);
+            return finish(best, vec![start], cluster, trials);
         }
         starts.push(original.clone());
         starts.dedup();
@@ -135,7 +129,11 @@ fn finish(best: Case, fallbacks: Vec<Case>, cluster: Cluster, trials: &mut dyn T
     let candidates: Vec<Case> = [best.clone()]
         .into_iter()
         .chain(best.aimed(cluster))
-        .chain(fallbacks)
+        .chain(
+            fallbacks
+                .into_iter()
+                .filter(|case| *case != best && case.fault_ids().len() <= FEW_FAULTS),
+        )
         .collect();
     let Some(mut best) = race(&candidates, RELIABLE, trials)? else {
         return repeat(&best, cluster, trials);
