@@ -29,6 +29,8 @@ pub(super) struct Clue {
     pub strength: f64,
     pub sentence: String,
     pub names_responder: bool,
+    /// The id of the fault that accounts for most of the bad operations.
+    pub fault: Option<u32>,
 }
 
 /// A feature, and how many operations have it.
@@ -148,6 +150,7 @@ impl<'e> Contrast<'e> {
         Clue {
             strength: found.strength,
             names_responder: false,
+            fault: None,
             sentence,
         }
     }

@@ -155,6 +155,7 @@ fn describe_total_loss(evidence: &Evidence, victims: &Victims<'_>) -> Option<Clu
         strength: 0.0,
         sentence,
         names_responder: false,
+        fault: Some(next.id),
     })
 }
 
@@ -173,13 +174,14 @@ pub(super) fn clue(evidence: &Evidence, contrast: &Contrast<'_>) -> Option<Clue>
         }
     }
     let found = contrast.best(features, |feature, one| feature.faults_of(one).next().is_some())?;
-    let faults = BTreeMap::from_iter(
-        victims
-            .bad
-            .iter()
-            .flat_map(|one| found.feature.faults_of(one))
-            .map(|fault| (fault.id, fault)),
-    );
+    let mut faults = BTreeMap::new();
+    for fault in victims.bad.iter().flat_map(|one| found.feature.faults_of(one)) {
+        faults.entry(fault.id).or_insert((fault, 0)).1 += 1;
+    }
+    let likeliest = faults
+        .values()
+        .max_by_key(|(_, count)| *count)
+        .map(|(fault, _)| fault.id);
     let (
         faults,
         Feature {
@@ -187,7 +189,10 @@ pub(super) fn clue(evidence: &Evidence, contrast: &Contrast<'_>) -> Option<Clue>
             is_at_target,
             ..
         },
-    ) = (Vec::from_iter(faults.into_values()), &found.feature);
+    ) = (
+        Vec::from_iter(faults.into_values().map(|(fault, _)| fault)),
+        &found.feature,
+    );
     let matching = victims
         .bad
         .iter()
@@ -199,6 +204,7 @@ pub(super) fn clue(evidence: &Evidence, contrast: &Contrast<'_>) -> Option<Clue>
     };
     let mut clue = contrast.clue(&found, &(by + &relation.describe(&name(&faults)?)));
     clue.names_responder = *is_at_target;
+    clue.fault = likeliest;
     let cuts_power = |fault: &&FaultRecord| fault.fault.properties().cuts_power();
     if matches!(relation, Relation::Before(_) | Relation::AnyTimeBefore) && faults.iter().all(cuts_power) {
         clue.sentence += " That suggests a missing sync.";

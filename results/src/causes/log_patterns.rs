@@ -152,6 +152,7 @@ pub(super) fn clue(evidence: &Evidence, victims: &Victims<'_>) -> Option<Clue> {
     Some(Clue {
         strength: found.strength,
         names_responder: false,
+        fault: None,
         sentence: format!(
             "{nodes} logged `{pattern}` {when} {}, against {}{part}.",
             found.bad, found.good

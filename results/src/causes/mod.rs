@@ -9,6 +9,7 @@ mod origin;
 mod victims;
 
 use perjury_checker::Witness;
+use perjury_verdict::FaultRecord;
 
 use crate::evidence::Evidence;
 use contrast::Contrast;
@@ -42,6 +43,16 @@ pub(crate) fn clues(evidence: &Evidence) -> Vec<String> {
             .flat_map(|(_, sentences)| sentences),
     );
     clues
+}
+
+impl Evidence {
+    /// The fault that most of the operations with the first anomaly are related to, if that is beyond chance.
+    pub fn suspected_fault(&self) -> Option<&FaultRecord> {
+        let id = victims::of(self)
+            .into_iter()
+            .find_map(|victims| faults::clue(self, &Contrast::new(victims))?.fault)?;
+        self.faults.iter().find(|fault| fault.id == id)
+    }
 }
 
 fn first_witness(evidence: &Evidence) -> Option<&Witness> {

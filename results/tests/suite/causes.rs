@@ -86,6 +86,12 @@ fn routine(number: u64) -> String {
 }
 
 #[test]
+fn the_suspected_fault_has_the_most_losses() {
+    let evidence = losing(|number| number == 85 || (240..260).contains(&number));
+    assert_eq!(evidence.suspected_fault().map(|fault| fault.id), Some(12));
+}
+
+#[test]
 fn a_few_survivors_suffice_for_a_clue() {
     let text = summary(losing(|number| number >= 12), |number| {
         ["applied", "skipped"][usize::from(number >= 12)].to_owned()

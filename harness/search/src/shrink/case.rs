@@ -406,6 +406,14 @@ impl Moment {
             .map(|failure| moment(failure.at, true));
         let mut moments: Vec<Self> = proofs.chain(crashes).collect();
         moments.sort_by_key(|moment| (!moment.is_complete, moment.at_ms));
+        // One lost write says little about which fault loses most.
+        if own.is_none()
+            && moments.first().is_some_and(|first| !first.is_complete)
+            && let Some(fault) = evidence.suspected_fault()
+            && let Some(start) = fault.injected_at
+        {
+            moments.insert(0, moment(start.midpoint(fault.healed_at.unwrap_or(start)), false));
+        }
         if moments.is_empty() {
             moments.push(Moment {
                 at_ms: evidence.test.time_limit_ms,
