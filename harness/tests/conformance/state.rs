@@ -304,7 +304,11 @@ impl State {
     fn read(&mut self, command: &Command) -> Reply {
         let request = &command.request;
         let View { visible, hidden } = self.view(command, &request.key);
-        if self.case.known() == Some(Known::StaleRead) && visible.len() <= known::STALE_VERSIONS {
+        // A fresh key is written once, so hiding that version would be a lost write.
+        if self.case.known() == Some(Known::StaleRead)
+            && !request.key.starts_with("new")
+            && visible.len() <= known::STALE_VERSIONS
+        {
             return Reply::Missing;
         }
         let is_list = request.f != "read";
