@@ -184,8 +184,7 @@ fn check_finding(folder: &Path, count: usize, mildest: &[&str]) -> io::Result<Op
     let crashes = stored(folder, "crashes.json");
     let crashes = crashes["crashes"].as_array().into_iter().flatten();
     let kinds = Vec::from_iter(crashes.filter_map(|crash| crash["kind"].as_str()));
-    // A check stores a run without the image, which then is the latest.
-    for command in ["replay", "check"] {
+    for command in ["check", "replay"] {
         let code = run_line(folder, &format!("{command} {RUNS}/latest"))?;
         if code != Some(1) {
             return Ok(Some(Mistake::Wrong(format!(
