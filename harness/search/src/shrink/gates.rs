@@ -140,14 +140,24 @@ impl Gates {
             .filter(|gate| gate.missing_runs() > 0)
     }
 
-    pub fn is_measured(&self, case: &Case) -> bool {
+    /// The best measured case, unless the search's smallest stays without a rate. An interrupt does not bring removed faults back.
+    pub fn choose(&self, smallest: &Case, is_interrupted: bool, overhead: Duration) -> Option<&Gate> {
+        let may_grow = !is_interrupted || self.is_measured(smallest);
+        self.best(overhead).filter(|gate| {
+            gate.case == *smallest
+                || gate.measured.hits > 0
+                    && (may_grow || gate.case.plan.steps.len() <= smallest.plan.steps.len())
+        })
+    }
+
+    fn is_measured(&self, case: &Case) -> bool {
         self.0
             .iter()
             .any(|gate| gate.case == *case && gate.measured.tries > 0)
     }
 
     /// The best of the cases that were measured.
-    pub fn best(&self, overhead: Duration) -> Option<&Gate> {
+    fn best(&self, overhead: Duration) -> Option<&Gate> {
         let measured = self.0.iter().filter(|gate| gate.measured.tries > 0);
         measured.min_by_key(|gate| gate.time_to_prove(gate.measured, overhead))
     }
@@ -157,6 +167,23 @@ impl Gates {
 mod tests {
     use super::*;
     use crate::shrink::case::tests::generated;
+
+    #[test]
+    fn an_interrupt_keeps_a_measured_case_unless_it_has_more_faults() {
+        let (mut gates, case) = (Gates::default(), generated(1));
+        gates.accept(&case);
+        gates.record(&case, true, true);
+        let (tidier, smaller) = (
+            Case {
+                concurrency: 1,
+                ..case.clone()
+            },
+            case.keeping(&[]),
+        );
+        let is_kept =
+            |smallest, is_interrupted| gates.choose(smallest, is_interrupted, Duration::ZERO).is_some();
+        assert!(is_kept(&tidier, true) && is_kept(&smaller, false) && !is_kept(&smaller, true));
+    }
 
     #[test]
     fn only_the_runs_after_its_acceptance_measure_a_case() {

@@ -51,6 +51,7 @@ pub struct Options {
     pub output: PathBuf,
     /// The path of the regression file.
     pub regression: PathBuf,
+
     /// How many clusters run at once.
     pub jobs: u16,
     /// How long shrinking may take.
@@ -169,7 +170,6 @@ pub fn shrink(
         saved: None,
         gates: Gates::default(),
         verdict,
-        coverage: None,
         error: None,
     };
     shrinker.overhead = shrinker.overhead.saturating_sub(shrinker.time_saved());
@@ -196,7 +196,7 @@ pub fn shrink(
     shrinker.overhead += shrinker.time_saved();
     shrinker.short_recovery = None;
     shrinker.measure();
-    let (score, kept) = shrinker.choose();
+    let (score, coverage, kept) = shrinker.choose();
     match shrinker.error.take() {
         // The exit code of a run that could not be stored is not that of shrinking.
         Some(Error::Unkept { problem, .. }) if shrinker.example.is_none() => {
@@ -209,7 +209,7 @@ pub fn shrink(
     let seed = shrinker.example.as_ref().unwrap_or(evidence).test.seed;
     let [command, portable_command] = [&options.output, Path::new("plan.json")]
         .map(|plan| shrinker.spec(&shrinker.best, plan, seed).command());
-    let proof = shrinker.write_regression(score, &evidence.test.id);
+    let proof = shrinker.write_regression(score, coverage);
     let mut shrunk = Shrunk {
         proof: None,
         bug_report: shrinker.save()?.then(|| options.output.with_extension("md")),
@@ -296,8 +296,7 @@ struct Shrinker<'a> {
     gates: Gates,
     /// The verdict of the original run.
     verdict: &'a VerdictRecord,
-    /// The least coverage of the measured runs that failed.
-    coverage: Option<RequiredCoverage>,
+
     error: Option<Error>,
 }
 
@@ -327,15 +326,15 @@ impl Shrinker<'_> {
     }
 
     /// Writes the regression file if a measured run failed, and returns what a fix needs to pass it.
-    fn write_regression(&self, score: Score, run_id: &str) -> Result<Option<Proof>> {
+    fn write_regression(&self, score: Score, coverage: Option<RequiredCoverage>) -> Result<Option<Proof>> {
         // The stored spec of a run has no credentials.
         let spec = self
             .example
             .as_ref()
             .and_then(|run| TestSpec::of_record(&run.test));
-        let (Some(spec), Some(coverage), Some(rate)) = (spec, self.coverage.clone(), score.rate()) else {
+        let (Some(spec), Some(coverage), Some(rate)) = (spec, coverage, score.rate()) else {
             self.events
-                .note("no regression file was written, because no measured run failed");
+                .note("no regression file was written, because no measured run of the result failed");
             return Ok(None);
         };
         let mut file = RegressionFile::new(
@@ -347,25 +346,8 @@ impl Shrinker<'_> {
             self.events,
         )?;
         file.program.clone_from(&self.best.program);
-        let proof = Proof::new(rate, self.expected_time(&self.best));
-        if let Some(earlier) = self
-            .earlier_proof(&file.failure, run_id)
-            .filter(|earlier| earlier.time < proof.time)
-        {
-            self.events
-                .note("the earlier regression file proves a fix sooner, and is unchanged");
-            return Ok(Some(earlier));
-        }
         replace_file(&self.options.regression, file.to_text()?.as_bytes())?;
-        Ok(Some(proof))
-    }
-
-    /// That of an existing regression file in the run's own folder. A file elsewhere may be about another bug.
-    fn earlier_proof(&self, failure: &str, run_id: &str) -> Option<Proof> {
-        let path = self.options.regression.canonicalize().ok()?;
-        let (file, spec) = RegressionFile::parse(&std::fs::read(&path).ok()?).ok()?;
-        let is_own = path.parent()?.to_string_lossy().ends_with(run_id) && file.failure == failure;
-        is_own.then_some(Proof::new(file.reproduced, spec.time_limit? + self.overhead))
+        Ok(Some(Proof::new(rate, self.expected_time(&self.best))))
     }
 
     /// Runs cases at once, each from the output file if that has it, or else from a temporary plan.
@@ -517,26 +499,24 @@ impl Shrinker<'_> {
         self.best = smallest;
     }
 
-    /// Chooses among the measured cases. Returns its score, and the stored run of one of its failures.
-    fn choose(&mut self) -> (Score, Option<RunFolder>) {
-        // Ctrl-C keeps the smallest case, unless it is known to be worse.
-        let may_replace = !self.launcher.is_interrupted() || self.gates.is_measured(&self.best);
+    /// Chooses among the measured cases. Returns its score, the least coverage of its failures, and the stored run of one.
+    fn choose(&mut self) -> (Score, Option<RequiredCoverage>, Option<RunFolder>) {
         let Some(gate) = self
             .gates
-            .best(self.overhead)
-            .filter(|gate| gate.case == self.best || gate.measured.hits > 0 && may_replace)
+            .choose(&self.best, self.launcher.is_interrupted(), self.overhead)
         else {
             return Default::default();
         };
         let Some(failed) = self.failed.take(&gate.case).filter(|one| one.coverage.is_some()) else {
-            return (gate.measured, None);
+            return (gate.measured, None, None);
         };
-        (self.best, self.example, self.coverage) = (failed.case, failed.run.evidence().ok(), failed.coverage);
+        (self.best, self.example) = (failed.case, failed.run.evidence().ok());
         let kept = failed
             .has_lasting_plan
             .then(|| failed.run.keep(&self.options.store));
         (
             gate.measured,
+            failed.coverage,
             kept.and_then(|kept| kept.map_err(|error| self.error = Some(error)).ok()),
         )
     }
