@@ -81,8 +81,10 @@ pub fn find_mistake(system_file: &SystemFile, workload: Option<&str>) -> Option<
 }
 
 fn sample_context(system_file: &SystemFile, arguments: &Json, size: u32) -> Value {
-    let rest = json!({"key": "k1", "name": "n1", "index": 1, "process": 1, "sequence": 1, ABORT: false, PAUSE_MS: 0, SIZE_VARIABLE: size});
-    context! { ..Value::from(Serde(arguments)), ..system_file.settings_context(), ..Value::from(Serde(&rest)) }
+    // As in a run, the operation's variables hide settings of the same name.
+    let own = Value::from(Serde(json!({"key": "k1", SIZE_VARIABLE: size})));
+    let rest = json!({"name": "n1", "index": 1, "process": 1, "sequence": 1, ABORT: false, PAUSE_MS: 0});
+    context! { ..Value::from(Serde(arguments)), ..own, ..system_file.settings_context(), ..Value::from(Serde(&rest)) }
 }
 
 /// Renders a request and its headers with these arguments, and padding up to `size`.
@@ -95,8 +97,7 @@ pub fn render(
     arguments: &Json,
     size: u32,
 ) -> Result<Vec<String>, String> {
-    let context =
-        context! { all => Value::from(Serde(json!([{}]))), ..sample_context(system_file, arguments, size) };
+    let context = context! { ..sample_context(system_file, arguments, size), ..Value::from(Serde(json!({"all": [{}]}))) };
     request
         .templates()
         .map(|text| text.template.preview(&context))
