@@ -28,18 +28,18 @@ pub(crate) struct EarlyWarning {
 }
 
 impl EarlyWarning {
-    /// `None` if it would have no effect, or the workload is checked only afterwards.
+    /// It stays idle if it would have no effect, or the workload is checked only afterwards.
     pub fn of(
         record: &TestRecord,
         events: &Events,
         checker: impl FnOnce() -> Option<Box<dyn Watch>>,
-    ) -> Option<Self> {
+    ) -> Self {
         let ends_test = record.waits.iter().any(|wait| wait.until == Until::Recovery)
             && TestSpec::of_record(record).is_some_and(|spec| spec.time_limit.is_none());
         if record.environment == "sim" || record.stop_on_violation || !(ends_test || events.is_watched) {
-            return None;
+            return Self::default();
         }
-        Some(Self::start(checker()?, ends_test))
+        checker().map_or_else(Self::default, |checker| Self::start(checker, ends_test))
     }
 
     fn start(mut checker: Box<dyn Watch>, ends_test: bool) -> Self {

@@ -156,7 +156,7 @@ pub struct RunContext<'a> {
     log_watcher: Option<LogWatcher>,
     /// A folder whose file system was full when something failed.
     full_disk: Option<PathBuf>,
-    pub(crate) early_warning: Option<EarlyWarning>,
+    pub(crate) early_warning: EarlyWarning,
 }
 
 impl<'a> RunContext<'a> {
@@ -176,7 +176,7 @@ impl<'a> RunContext<'a> {
             store_notice,
             time_zero: Instant::now(),
             full_disk: None,
-            early_warning: None,
+            early_warning: EarlyWarning::default(),
         }
     }
 
@@ -247,7 +247,7 @@ impl<'a> RunContext<'a> {
         let (mut watcher, mut time_zero) = (self.log_watcher.as_ref().map(LogWatcher::time_zero), None);
         // The loop's times start at zero, also if the runner continues an earlier run.
         let start_ns = runner.start_ns();
-        let (mut warning, events) = (self.early_warning.take().unwrap_or_default(), self.events);
+        let (mut warning, events) = (std::mem::take(&mut self.early_warning), self.events);
         let observed = run(
             &mut |now, input, actions| {
                 let (now, earlier) = (start_ns + now, actions.len());

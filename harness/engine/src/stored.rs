@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use perjury_results::crash_states::CRASHES_FILE;
 use perjury_results::{Evidence, NODE_DATA, RunFolder, RunStore, RunWriter, TestRecord, VerdictRecord};
 use perjury_runner::{FinishedTest, Summary, exit};
 use perjury_verdict::{Checked, Observations, decide};
@@ -118,7 +119,7 @@ pub(crate) fn store(
     })
 }
 
-/// Stores a history that was checked without running a test, with its reports.
+/// Stores a history that was checked without running a test, with its reports. `source` is the run that it comes from.
 ///
 /// # Errors
 /// If it cannot be written.
@@ -126,17 +127,28 @@ pub fn store_history(
     store: &Path,
     test: &TestRecord,
     verdict: &VerdictRecord,
-    observations: Option<&Observations>,
+    source: Option<&RunFolder>,
     header: Option<String>,
     events: &[perjury_checker::Event],
 ) -> Result<(RunFolder, Evidence)> {
+    let observations = source.map(RunFolder::observations).transpose()?.flatten();
+    // The source may be `latest`, which the new run takes over.
+    let source = source.map(|run| run.path().canonicalize()).transpose()?;
     let mut writer = RunStore::at(store).create(test)?;
     writer.set_header(header);
     for event in events {
         writer.write_event(event)?;
     }
-    if let Some(observations) = observations {
+    if let Some(observations) = &observations {
         writer.write_observations(observations)?;
+    }
+    // With these, `replay` restarts on the image and does not search anew.
+    if let Some(source) = source.filter(|source| source.join(CRASHES_FILE).exists()) {
+        let copy = writer.folder().path();
+        std::fs::copy(source.join(CRASHES_FILE), copy.join(CRASHES_FILE))?;
+        if let Ok(data) = source.join(NODE_DATA).canonicalize() {
+            std::os::unix::fs::symlink(data, copy.join(NODE_DATA))?;
+        }
     }
     let folder = writer.finish(verdict)?;
     let evidence = folder.read_evidence()?;

@@ -70,12 +70,11 @@ pub fn store_result(
         say!("report: {}", printable(path));
     }
     if let Some(store) = &args.store {
-        let observations = run.map(|run| run.observations()).transpose()?.flatten();
         let (folder, _) = perjury_engine::store_history(
             store,
             &evidence.test,
             &verdict,
-            observations.as_ref(),
+            run.as_ref(),
             notes.header,
             &evidence.history.into_events(),
         )?;

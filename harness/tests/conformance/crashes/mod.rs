@@ -182,15 +182,20 @@ impl Case {
 
 fn check_finding(folder: &Path, count: usize, mildest: &[&str]) -> io::Result<Option<Mistake>> {
     let crashes = stored(folder, "crashes.json");
-    let crashes = crashes["crashes"].as_array().into_iter().flatten();
-    let kinds = Vec::from_iter(crashes.filter_map(|crash| crash["kind"].as_str()));
+    let all = crashes["crashes"].as_array().into_iter().flatten();
+    let kinds = Vec::from_iter(all.filter_map(|crash| crash["kind"].as_str()));
     for command in ["check", "replay"] {
         let code = run_line(folder, &format!("{command} {RUNS}/latest"))?;
-        if code != Some(1) {
-            return Ok(Some(Mistake::Wrong(format!(
-                "`{command}` has the exit code {code:?}"
-            ))));
-        }
+        let result = format!("`{command}` has the exit code {code:?}");
+        return Ok(Some(match (command, code) {
+            _ if stored(folder, "crashes.json") != crashes => {
+                Mistake::Wrong(format!("`{command}` lost the crash state"))
+            }
+            (_, Some(1)) => continue,
+            // The image does not determine a loss that comes after the restart.
+            ("replay", Some(0 | 2)) => Mistake::Weak(result),
+            _ => Mistake::Wrong(result),
+        }));
     }
     let is_expected = kinds.len() >= count && mildest.contains(&kinds[kinds.len() - 1]);
     Ok((!is_expected).then(|| Mistake::Weak(format!("the crashes are {kinds:?}"))))
