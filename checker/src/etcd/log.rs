@@ -103,7 +103,7 @@ impl<'r> Log<'r> {
                 .flat_map(Watch::events)
                 .any(|event| event.is_create),
         };
-        log.timeline.check(requests)?;
+        log.timeline.check(requests, false)?;
         let answered = || {
             requests
                 .iter()

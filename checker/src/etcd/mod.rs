@@ -35,6 +35,8 @@ const WATCH: &str = "watch";
 pub enum Scope {
     /// The report's directory, which has all clients.
     Directory,
+    /// A directory whose clients' numbers have a gap.
+    PartialDirectory,
     /// A file, which has all clients unless it has too few requests for its revisions or none of them overlap.
     File,
     /// The file of one client.
@@ -104,6 +106,13 @@ fn decide(report: &Report, scope: Scope, budget: &Budget, meter: &mut BudgetMete
         return Err(Stop::Unknown("a file of the report is truncated".to_owned()));
     }
     explain_gaps(&log, scope, budget, meter)?;
+    // etcd does not guarantee linearizability for watches, and its own tests do not use their times (its issue 19998).
+    if let Err(violation) = log.timeline.check(&report.requests, true) {
+        return Err(Stop::Unknown(format!(
+            "a watch was ahead of a later request, and etcd does not guarantee their order. {}",
+            violation.conclusion.trim_end_matches('.')
+        )));
+    }
     let reads = |request: &Request| {
         request
             .executed()
@@ -150,6 +159,8 @@ fn explain_gaps(log: &Log, scope: Scope, budget: &Budget, meter: &mut BudgetMete
         "the report does not begin at revision 1, so the store may have had other data"
     } else if has_leases(log.requests) && attempt(1, true)?.is_none() {
         "the report is legal only if a lease expired, and it records no TTLs"
+    } else if scope == Scope::PartialDirectory {
+        "the numbers of the clients' directories have a gap; restore the missing client, or create its empty directory if it wrote nothing"
     } else if scope == Scope::File && (lacks_requests || is_sequential(log.requests)) {
         "a client may be missing from this file; pass the report's directory"
     } else {
@@ -206,7 +217,7 @@ fn describe_requests(report: &Report, scope: Scope) -> String {
         .flat_map(Request::executed)
         .flat_map(|(_, result)| &result.entries);
     let lacks_versions = entries.any(|entry| entry.version.is_none());
-    let is_whole = scope == Scope::Directory;
+    let is_whole = matches!(scope, Scope::Directory | Scope::PartialDirectory);
     let unchecked = not_checked(&[
         (
             !is_whole,

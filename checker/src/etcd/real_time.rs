@@ -53,13 +53,16 @@ impl Timeline {
         self.0.last().map_or(1, |mark| mark.revision)
     }
 
-    pub fn check(&self, requests: &[Request]) -> Result<(), Violation> {
+    /// Without `trusts_watches`, a request need not see a revision that only a watch had seen.
+    pub fn check(&self, requests: &[Request], trusts_watches: bool) -> Result<(), Violation> {
         let compactions = Timeline::new(marks(requests, compacted));
         // The earliest violation is nearest to the cause.
         let violations = requests.iter().enumerate().filter_map(|(index, request)| {
             let against = |timeline: &Timeline, rule: Rule| {
                 let mark = timeline.before(request.call)?;
-                let (kind, conclusion) = rule(request, mark.revision)?;
+                let is_binding =
+                    trusts_watches || request.is_write() || !matches!(mark.source, Source::Watch(..));
+                let (kind, conclusion) = rule(request, mark.revision).filter(|_| is_binding)?;
                 Some((
                     request.call,
                     Violation::new(kind, [mark.source, Source::Request(index)], conclusion),
