@@ -20,10 +20,12 @@
 //! ```
 
 mod absent_keys;
+mod expected;
 mod hints;
 mod other_models;
 #[doc(hidden)]
 pub mod results;
+mod spellings;
 
 use std::cell::LazyCell;
 use std::fmt;
@@ -35,11 +37,14 @@ use crate::formats::{FileFormat, Keys, Reading};
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::linearizability::Options;
 use crate::models::{ModelName, ModelOptions, NilRead};
+use crate::quorum::Promise;
 use crate::recognise::{Unrecognised, recognise};
 use crate::recorded::{finals, mark_unknown};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
 use results::{Interpreted, ResultModel, Results, Tokens};
+#[doc(hidden)]
+pub use spellings::is_other_spelling;
 
 /// The user's choices for a check. Those left as `None` are inferred from the history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -126,19 +131,38 @@ impl fmt::Display for ReadAs {
 /// # Errors
 /// Fails if no model is given and none fits the operations.
 pub fn judge(reading: &Reading, question: &Question, options: &Options) -> Result<Judgement, Unrecognised> {
-    let (Classified { finding, .. }, read_as) = classify(reading, question, None, options)?;
+    let (Classified { finding, .. }, read_as) = classify(reading, question, Declared::default(), options)?;
     Ok(Judgement { finding, read_as })
 }
 
-/// Like [`judge`], with the kinds of the counterexamples and a choice for the results of updates.
+/// The user's choices besides those of the [`Question`].
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Declared {
+    pub results: Option<Results>,
+    /// Anything but linearizability needs a history of reads, writes and deletes.
+    pub expected: Promise,
+}
+
+impl From<Option<Results>> for Declared {
+    fn from(results: Option<Results>) -> Self {
+        Declared {
+            results,
+            ..Declared::default()
+        }
+    }
+}
+
+/// Like [`judge`], with the kinds of the counterexamples and more choices.
 #[doc(hidden)]
 pub fn classify(
     reading: &Reading,
     question: &Question,
-    results: Option<Results>,
+    declared: impl Into<Declared>,
     options: &Options,
 ) -> Result<(Classified, ReadAs), Unrecognised> {
-    let (loose, read_as) = check_by_keys(reading, question, results, options)?;
+    let declared = declared.into();
+    let (loose, read_as) = check_by_spelling(reading, question, declared, options)?;
     let Some(in_order) = reading
         .in_order
         .as_ref()
@@ -146,7 +170,7 @@ pub fn classify(
     else {
         return Ok((loose, read_as));
     };
-    let (strict, _) = check_by_keys(in_order, question, results, options)?;
+    let (strict, _) = check_by_spelling(in_order, question, declared, options)?;
     Ok((
         reconcile_orders(reading, loose.finding, strict.finding).into(),
         read_as,
@@ -204,11 +228,48 @@ fn allow_for_missing_values(reading: &Reading, mut finding: Classified) -> Class
     finding
 }
 
+/// Checks a history whose operations two models may have. A violation of the detected one has to violate the other too.
+fn check_by_spelling(
+    reading: &Reading,
+    question: &Question,
+    declared: Declared,
+    options: &Options,
+) -> Result<(Classified, ReadAs), Unrecognised> {
+    let translated = spellings::translate(reading, question)?;
+    let (mut found, read_as) = check_by_keys(
+        translated.as_ref().unwrap_or(reading),
+        question,
+        declared,
+        options,
+    )?;
+    if let (Verdict::Invalid, Some(detected)) = (found.verdict, read_as.model)
+        && let Some(other) = [ModelName::FifoQueue, ModelName::MultiRegister]
+            .into_iter()
+            .find(|other| is_other_spelling(&reading.history, *other))
+    {
+        let question = Question {
+            model: Some(other),
+            ..question.clone()
+        };
+        let is_invalid = declared.expected == Promise::Linearizable
+            && check_by_spelling(reading, &question, declared, options)
+                .is_ok_and(|(found, _)| found.verdict == Verdict::Invalid);
+        if !is_invalid {
+            let reason = format!(
+                "the operations fit two models. Pass --model {other} or --model {detected}. For the second, this is a violation: {}",
+                found.sentence.trim_end_matches('.')
+            );
+            found = mark_unknown(found.finding, &reason).into();
+        }
+    }
+    Ok((found, read_as))
+}
+
 /// Checks a history whose values may or may not be `[key value]` pairs.
 fn check_by_keys(
     reading: &Reading,
     question: &Question,
-    results: Option<Results>,
+    declared: Declared,
     options: &Options,
 ) -> Result<(Classified, ReadAs), Unrecognised> {
     let judge = |history, keys| {
@@ -217,9 +278,13 @@ fn check_by_keys(
             Some(_) => Tokens::Unchecked,
             None => inferred_tokens(reading),
         };
-        let interpreted = Interpreted::of(history, results, tokens);
+        let interpreted = Interpreted::of(history, declared.results, tokens);
         let whole = Interpretation::new(reading, &interpreted.history, keys, question, options)?;
-        Ok(whole.judge_with_results(&interpreted))
+        Ok(Interpretation {
+            expected: declared.expected,
+            ..whole
+        }
+        .judge_with_results(&interpreted))
     };
     let whole = || judge(&reading.history, reading.keys);
     let Some(apart) = reading
@@ -265,6 +330,7 @@ struct Interpretation<'a> {
     options: &'a Options,
     model: ModelName,
     keys: Keys,
+    expected: Promise,
     /// The model that is checked in place of `model`.
     result_model: Option<ResultModel>,
     /// Whether the results of updates count as observations.
@@ -291,6 +357,7 @@ impl<'a> Interpretation<'a> {
             options,
             model,
             keys,
+            expected: Promise::Linearizable,
             result_model: None,
             results_observe: false,
         })
@@ -319,7 +386,8 @@ impl<'a> Interpretation<'a> {
 
     /// Checks the history with and without the results of its updates.
     fn judge_with_results(mut self, interpreted: &Interpreted) -> (Classified, ReadAs) {
-        let result_model = ResultModel::of(interpreted, self.model, &self.model_options(NilRead::Absent));
+        let result_model = ResultModel::of(interpreted, self.model, &self.model_options(NilRead::Absent))
+            .filter(|_| self.expected == Promise::Linearizable);
         self.results_observe = result_model.is_some_and(|model| model.observes(interpreted));
         let strict = LazyCell::new(|| {
             let history = &*interpreted.with_failed_comparisons();
@@ -345,7 +413,13 @@ impl<'a> Interpretation<'a> {
         let checked = result_model
             .filter(|_| finding.verdict != Verdict::Invalid)
             .map(|model| (model, strict.0.clone()));
-        (interpreted.weigh_with(finding, &check, checked), read_as)
+        let mut finding = interpreted.weigh_with(finding, &check, checked);
+        if finding.verdict == Verdict::Valid && interpreted.is_requested() {
+            finding = self
+                .find_blind_spot_of_results(interpreted, &finding)
+                .map_or(finding, Classified::from);
+        }
+        (finding, read_as)
     }
 
     fn judge(&self) -> (Classified, ReadAs) {
@@ -439,6 +513,13 @@ impl<'a> Interpretation<'a> {
         (finding.into(), None)
     }
 
+    fn classify(&self, history: &History, meaning: &ModelOptions) -> Classified {
+        match self.expected {
+            Promise::Linearizable => self.model.classify(history, meaning, self.options),
+            weaker => expected::classify(history, weaker, meaning, self.options),
+        }
+    }
+
     /// Checks against the model. An inferred FIFO queue falls back to an unordered queue.
     fn check_by_model(&self, nil_read: NilRead) -> Classified {
         let meaning = self.model_options(nil_read);
@@ -448,7 +529,7 @@ impl<'a> Interpretation<'a> {
         if let Some(finding) = self.check_strings(nil_read) {
             return finding;
         }
-        let finding = self.model.classify(self.history, &meaning, self.options);
+        let finding = self.classify(self.history, &meaning);
         let weaker = match self.model {
             ModelName::FifoQueue if self.question.model.is_none() => ModelName::UnorderedQueue,
             _ => return finding,

@@ -1,6 +1,5 @@
 //! Detects the model of a history from its operations.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::history::{Function, History, Operation, Outcome, Value};
@@ -25,6 +24,35 @@ const IN_ORDER: [ModelName; 13] = [
     ModelName::MultiRegister,
 ];
 
+/// What detection needs of all operations. Each pass over a long history costs about as much as its check.
+#[derive(Default)]
+struct Shape<'h> {
+    functions: Vec<&'h Function>,
+    has_lists: bool,
+    has_versions: bool,
+}
+
+impl<'h> Shape<'h> {
+    fn of(history: &'h History) -> Self {
+        let mut shape = Shape::default();
+        for Operation {
+            f,
+            argument,
+            completion,
+            ..
+        } in &history.operations
+        {
+            if !shape.functions.contains(&f) {
+                shape.functions.push(f);
+            }
+            shape.has_lists |=
+                matches!(argument, Value::List(_)) | matches!(completion.value, Value::List(_));
+            shape.has_versions |= completion.version.is_some();
+        }
+        shape
+    }
+}
+
 /// Detects the model from the functions and values of the operations.
 ///
 /// ```
@@ -40,13 +68,12 @@ const IN_ORDER: [ModelName; 13] = [
 /// # Errors
 /// Fails if no model supports all the operations, or if the history needs a transaction model ([`transactions_of`]).
 pub fn recognise(history: &History) -> Result<ModelName, Unrecognised> {
-    let mut functions: Vec<&Function> = Vec::new();
-    for operation in &history.operations {
-        if !functions.contains(&&operation.f) {
-            functions.push(&operation.f);
-        }
-    }
-    if let Some((name, what)) = transaction_model(history, &functions) {
+    let Shape {
+        functions,
+        has_lists,
+        has_versions,
+    } = Shape::of(history);
+    if let Some((name, what)) = transaction_model(history, &functions, has_lists) {
         return name
             .parse()
             .map_err(|_| Unrecognised(format!("this history has {what}; check it with the model {name}")));
@@ -61,10 +88,7 @@ pub fn recognise(history: &History) -> Result<ModelName, Unrecognised> {
     let operations = &history.operations;
     Ok(match model {
         ModelName::Register | ModelName::CasRegister | ModelName::KeyValue
-            if ModelName::VersionedRegister.knows_all(&functions)
-                && operations
-                    .iter()
-                    .any(|operation| operation.completion.version.is_some()) =>
+            if ModelName::VersionedRegister.knows_all(&functions) && has_versions =>
         {
             ModelName::VersionedRegister
         }
@@ -82,13 +106,19 @@ pub fn recognise(history: &History) -> Result<ModelName, Unrecognised> {
 
 /// Detects the transaction model of a history. Returns `None` if it has no transactions.
 pub fn transactions_of(history: &History) -> Option<TransactionModel> {
-    let functions: BTreeSet<&Function> = history.operations.iter().map(|operation| &operation.f).collect();
-    let functions: Vec<&Function> = functions.into_iter().collect();
-    transaction_model(history, &functions)?.0.parse().ok()
+    let shape = Shape::of(history);
+    transaction_model(history, &shape.functions, shape.has_lists)?
+        .0
+        .parse()
+        .ok()
 }
 
 /// The name and description of the history's transaction model. `None` if it has no transactions.
-fn transaction_model(history: &History, functions: &[&Function]) -> Option<(&'static str, &'static str)> {
+fn transaction_model(
+    history: &History,
+    functions: &[&Function],
+    has_lists: bool,
+) -> Option<(&'static str, &'static str)> {
     let has = |name: &str| functions.iter().any(|function| function.name() == name);
     let steps = || {
         let values = history
@@ -97,7 +127,7 @@ fn transaction_model(history: &History, functions: &[&Function]) -> Option<(&'st
             .flat_map(|operation| [&operation.argument, &operation.completion.value]);
         values.filter_map(step_names).flatten()
     };
-    if has("txn") || steps().next().is_some() && !has("transfer") {
+    if has("txn") || has_lists && steps().next().is_some() && !has("transfer") {
         let is_long = |step| matches!(step, "read" | "write");
         return Some(if steps().any(|step| step == "append") {
             ("list-append", "transactions that append to lists and read them")

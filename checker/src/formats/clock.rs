@@ -16,6 +16,10 @@ const UNITS_NS: [u64; 3] = [1_000_000_000, 1_000_000, 1_000];
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct TimeUnit {
     unit_ns: Option<u64>,
+    /// The first two numbers of the first date like `31/01/2026`.
+    first_date: Option<(u8, u8)>,
+    /// Whether a later date differed in each of them.
+    date_varies: [bool; 2],
 }
 
 impl TimeUnit {
@@ -41,12 +45,42 @@ impl TimeUnit {
         whole.checked_mul(self.unit_ns.unwrap_or(1))
     }
 
+    /// Parses a date with slashes. Until a number above 12 shows which is the day, the times are in order either way.
+    fn parse_slashes(&mut self, text: &str) -> Option<u64> {
+        let (date, time) = text.split_once([' ', 'T'])?;
+        let [first, second, third] = Vec::from_iter(date.trim_end_matches(',').split('/'))[..] else {
+            return None;
+        };
+        let (year, month, day) = if first.len() == 4 {
+            (first, second, third)
+        } else {
+            let numbers = (first.parse().ok()?, second.parse().ok()?);
+            let earliest = *self.first_date.get_or_insert(numbers);
+            self.date_varies[0] |= earliest.0 != numbers.0;
+            self.date_varies[1] |= earliest.1 != numbers.1;
+            match earliest {
+                (13.., _) => (third, second, first),
+                (_, ..13) if self.date_varies == [true; 2] => return None,
+                _ => (third, first, second),
+            }
+        };
+        let time = match civil::Time::strptime("%I:%M:%S%.f %p", time)
+            .or_else(|_| civil::Time::strptime("%I:%M %p", time))
+        {
+            Ok(time) => time.to_string(),
+            Err(_) => time
+                .split_once(':')
+                .map(|(hour, rest)| format!("{hour:0>2}:{rest}"))?,
+        };
+        parse_date(&format!("{year}-{month:0>2}-{day:0>2}T{time}"))
+    }
+
     fn parse(&mut self, text: &str) -> Option<u64> {
         if let Ok(whole) = text.parse() {
             return self.to_nanoseconds(whole);
         }
         let Ok(number) = text.parse::<f64>() else {
-            return parse_date(text);
+            return parse_date(text).or_else(|| self.parse_slashes(text));
         };
         if !(0.0..u64::MAX as f64).contains(&number) {
             return None;
@@ -96,6 +130,6 @@ fn unreadable_time(text: &str, line: u64) -> FormatError {
         line,
         format!("the time {} is malformed or out of range", quote(text)),
         "use non-negative nanoseconds without separators, seconds such as 12.5, or \
-         2026-01-31T12:00:00.125Z",
+         2026-01-31T12:00:00.125Z; if day and month could be confused, put the year first",
     )
 }

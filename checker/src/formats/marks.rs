@@ -2,7 +2,7 @@
 
 use super::record::parse_function;
 use super::scan::Datum;
-use super::values::{quote, spelling};
+use super::values::{quote, spelling, whole_number};
 use crate::history::Function;
 use crate::models::ModelName;
 
@@ -34,6 +34,8 @@ pub(super) struct Mark {
     pub is_negated: bool,
     scope: Option<Function>,
     value: Option<String>,
+    /// The value as an integer, so that `7` equals `7.0`.
+    number: Option<i128>,
 }
 
 /// The function with this name, if a model has it.
@@ -103,6 +105,7 @@ impl Mark {
             path: path.ok_or(SYNTAX)?.to_owned(),
             is_negated: negated.is_some(),
             scope,
+            number: value.and_then(|value| whole_number(Datum::Number(value.trim().as_bytes()))),
             value: value.map(|value| serde_json::from_str(value).unwrap_or_else(|_| value.trim().to_owned())),
         })
     }
@@ -121,7 +124,10 @@ impl Mark {
             return !is_zero(datum);
         };
         let is_equal = match value.strip_suffix('*') {
-            _ if datum.is_nil() => ["null", "false", "0", ""].contains(&value),
+            _ if datum.is_nil() => ["null", "false", "0", ""].contains(&value) || self.number == Some(0),
+            _ if self.number.is_some() && matches!(datum, Datum::Int(_) | Datum::Number(_)) => {
+                whole_number(datum) == self.number
+            }
             Some(prefix) => spelling(datum).starts_with(prefix),
             None => spelling(datum) == value,
         };

@@ -35,6 +35,7 @@ mod marks;
 mod operations;
 mod options;
 mod order;
+mod parts;
 mod plume;
 mod processes;
 mod reading;
@@ -69,11 +70,13 @@ pub use jsonl::add_header;
 pub use jsonl::{mark_as_own, write_event};
 pub(crate) use mapped::reports_absent_key;
 #[doc(hidden)]
-pub use mapped::{Draft, ReadContext};
+pub use mapped::{Doubt, Draft, Questions, ReadContext};
 #[doc(hidden)]
 pub use options::OwnOperation;
 pub use options::{Notes, ReadOptions};
 pub use order::Order;
+#[doc(hidden)]
+pub use parts::Parts;
 #[doc(hidden)]
 pub use reading::open_in_context;
 pub use reading::{Keys, Reading, open, open_with};
@@ -102,7 +105,7 @@ pub enum FileFormat {
     Operations,
     /// The `operations.json` of etcd's robustness tests.
     EtcdOperations,
-    /// A table with a header row, and one row per operation or event.
+    /// A table with one row per operation or event.
     Csv,
     /// The text of Plume, PolySI and AWDIT: `r(key,value,session,txn)` and `w(…)`. It has sessions and no real time.
     Plume,
@@ -197,7 +200,7 @@ impl FileFormat {
         } else if text.lines().any(log::is_event) {
             Some(FileFormat::EtcdLog)
         } else {
-            table::detect_separator(text, options).map(|_| FileFormat::Csv)
+            table::detect(text, options).map(|_| FileFormat::Csv)
         }
     }
 

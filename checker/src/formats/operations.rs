@@ -7,7 +7,7 @@
 use super::clock::TimeUnit;
 use super::fields::{Layout, Phase, Role, Row};
 use super::maps::syntax_error;
-use super::order::order_by_time;
+use super::order::{OrderedHistory, order_by_time};
 use super::record::{Record, version};
 use super::scan::Datum;
 use super::{FormatError, RawHistory, ReadOptions};
@@ -164,10 +164,18 @@ impl OperationCollector {
         // Each anonymous operation gets its own process, so that no session order is implied.
         let named = self.operations.iter().filter(|one| one.process != ANONYMOUS);
         let unused = named.map(|one| one.process + 1).max().unwrap_or(0);
-        let anonymous = self.operations.iter_mut().filter(|one| one.process == ANONYMOUS);
+        let mut anonymous = self
+            .operations
+            .iter_mut()
+            .filter(|one| one.process == ANONYMOUS)
+            .peekable();
+        let lacks_processes = anonymous.peek().is_some();
         for (operation, process) in anonymous.zip(unused..ANONYMOUS) {
             operation.process = process;
         }
-        RawHistory::of(order_by_time(self.operations, self.lines))
+        RawHistory::of(OrderedHistory {
+            lacks_processes,
+            ..order_by_time(self.operations, self.lines)
+        })
     }
 }

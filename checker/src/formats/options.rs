@@ -123,7 +123,7 @@ impl ReadOptions {
         Ok(())
     }
 
-    fn function(&self, name: &str) -> Option<Function> {
+    pub(super) fn function(&self, name: &str) -> Option<Function> {
         let is_own = self
             .own_operations
             .iter()

@@ -61,6 +61,10 @@ pub(super) struct OrderedHistory {
     pub instants: bool,
     /// Whether some events have equal times and are ordered only by their lines.
     pub ties: bool,
+    /// Whether nothing but the lines orders the events.
+    pub is_by_lines: bool,
+    /// Whether some records name no process.
+    pub lacks_processes: bool,
 }
 
 impl OrderedHistory {
@@ -207,6 +211,7 @@ impl EventCollector {
             let by_time = self.had == Some((false, true)) && self.first_time != self.last_time;
             return Ok(OrderedHistory {
                 ties: self.ties && by_time,
+                is_by_lines: !by_time && !matches!(self.had, Some((true, _))),
                 history: self.builder.finish(),
                 lines: self.lines.into_iter().map(|(invoked, _)| invoked).collect(),
                 ..OrderedHistory::default()
@@ -222,11 +227,16 @@ impl EventCollector {
             })?;
         }
         let sorted_by = sort(&mut entries, order)?;
+        let lacks_processes = entries.iter().any(|entry| !entry.owned);
         let invokes = |entry: &RawEvent| {
             entry.event.kind == EventKind::Invoke && entry.event.process != Process::Nemesis
         };
         if !entries.iter().any(invokes) {
-            return Ok(add_invocations(entries, sorted_by));
+            return Ok(OrderedHistory {
+                is_by_lines: order == Order::Lines,
+                lacks_processes,
+                ..add_invocations(entries, sorted_by)
+            });
         }
         (self.ties, self.last_end) = (false, None);
         for position in 0..entries.len() {
@@ -250,6 +260,8 @@ impl EventCollector {
             lines: self.lines.into_iter().map(|(invoked, _)| invoked).collect(),
             sorted_by,
             instants: false,
+            lacks_processes,
+            is_by_lines: order == Order::Lines,
             ties: self.ties && order == Order::Time && sorted_by.is_none(),
         };
         if sorted_by == Some(Order::Time) {
@@ -420,7 +432,7 @@ pub(super) fn order_by_time(operations: Vec<Operation>, lines: Vec<u32>) -> Orde
 }
 
 /// Puts invocations before completions with the same time, so that possibly concurrent operations overlap.
-fn overlap_at_ties(sequenced: &mut OrderedHistory) {
+pub(super) fn overlap_at_ties(sequenced: &mut OrderedHistory) {
     renumber_events(sequenced, |at, completes| (at.time, completes));
 }
 
@@ -441,7 +453,7 @@ pub(super) fn renumber_events<R: Ord>(sequenced: &mut OrderedHistory, rank: impl
         };
         ranked.push((rank(at, true), true, count + place));
     }
-    ranked.sort_unstable();
+    sort_nearly_sorted(&mut ranked, |one, other| one.cmp(other));
     let mut order = Vec::with_capacity(count);
     for ((_, completes, place), index) in ranked.into_iter().zip(0u64..) {
         match history.operations.get_mut(place) {
@@ -459,11 +471,28 @@ pub(super) fn renumber_events<R: Ord>(sequenced: &mut OrderedHistory, rank: impl
     }
     *lines = order;
     history.faults.sort_unstable_by_key(|event| event.index);
-    history
-        .operations
-        .sort_unstable_by_key(|operation| operation.invoked.index);
+    sort_nearly_sorted(&mut history.operations, |one, other| {
+        one.invoked.index.cmp(&other.invoked.index)
+    });
     for (id, operation) in history.operations.iter_mut().enumerate() {
         operation.id = id;
+    }
+}
+
+/// Records are usually out of order only by the number of clients, for which an insertion sort is fastest.
+fn sort_nearly_sorted<T>(items: &mut [T], compare: impl Fn(&T, &T) -> std::cmp::Ordering) {
+    let mut moves = 0;
+    for at in 1..items.len() {
+        let distance = items[..at]
+            .iter()
+            .rev()
+            .take_while(|one| compare(one, &items[at]).is_gt())
+            .count();
+        items[at - distance..=at].rotate_right(1);
+        moves += distance;
+        if moves > 16 * at {
+            return items.sort_unstable_by(compare);
+        }
     }
 }
 

@@ -96,8 +96,20 @@ pub fn open_in_context(
     options: &ReadOptions,
     context: &mut ReadContext,
 ) -> Result<(Reading, Notes), FormatError> {
-    let (mut format, input) = input::prepare(input, options)?;
+    let (format, input) = input::prepare(input, options)?;
+    open_prepared(format, input, options, context)
+}
+
+/// Not generic, so that the readers are optimized with this crate's settings, and not the caller's.
+#[inline(never)]
+fn open_prepared(
+    mut format: FileFormat,
+    input: Box<dyn BufRead + '_>,
+    options: &ReadOptions,
+    context: &mut ReadContext,
+) -> Result<(Reading, Notes), FormatError> {
     let mut raw = format.read_raw(input, options, context)?;
+    context.parts.finish(&mut raw)?;
     raw.certain |= options.is_stored;
     if format == FileFormat::Json && raw.mapped.layout == Some(Layout::Operations) {
         format = FileFormat::Operations;

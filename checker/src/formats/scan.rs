@@ -142,7 +142,7 @@ impl<'a> Scanner<'a> {
     pub(super) fn peek(&mut self) -> Result<u8, ScanError> {
         loop {
             match *self.text.get(self.at).ok_or(ScanError::End)? {
-                b',' | b' ' => self.at += 1,
+                b',' | b' ' | b'\n' => self.at += 1,
                 ..b' ' | b';' | b'#' | b':' => return self.skip_space(),
                 byte => return Ok(byte),
             }

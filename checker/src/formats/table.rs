@@ -13,7 +13,7 @@ use super::mapped::{self, ReadContext, suggests_role};
 use super::options::same_name;
 use super::record::EventReader;
 use super::scan::{Datum, Notation, ScanError, Scanner};
-use super::values::Values;
+use super::values::{Values, whole_float};
 use super::{FileFormat, FormatError, RawHistory, ReadOptions, input};
 
 const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
@@ -49,6 +49,59 @@ pub(super) fn detect_separator(text: &str, options: &ReadOptions) -> Option<char
         };
         SEPARATORS.iter().copied().find(names)
     })
+}
+
+/// Where the names of a table's columns come from.
+#[derive(Clone, Copy)]
+pub(super) enum Header {
+    /// The first row that has known names.
+    Known,
+    FirstRow,
+    /// There is no header, and the names are the positions of this many columns.
+    Positions(usize),
+}
+
+/// Detects the separator and the header.
+pub(super) fn detect(text: &str, options: &ReadOptions) -> Option<(char, Header)> {
+    let is_number = |cell: &str| unquote(cell).parse::<f64>().is_ok();
+    let has_positions = options.paths().next().is_some()
+        && options
+            .paths()
+            .all(|path| path.split('.').next().is_some_and(is_number));
+    // A row of data could otherwise pass for the header.
+    let unmapped = ReadOptions::default();
+    if let Some(separator) = detect_separator(text, if has_positions { &unmapped } else { options }) {
+        return Some((separator, Header::Known));
+    }
+    let rows = text.lines().filter(|line| !line.trim().is_empty());
+    let widths = |separator: char| rows.clone().map(move |line| line.split(separator).count());
+    let separator = SEPARATORS
+        .into_iter()
+        .rev()
+        .max_by_key(|separator| widths(*separator).take(MAX_PREAMBLE_LINES).min())?;
+    widths(separator)
+        .next()
+        .filter(|width| *width >= MIN_KNOWN_COLUMNS)?;
+    let cells = || {
+        rows.clone()
+            .take(1)
+            .flat_map(|row| row.split(separator))
+            .map(unquote)
+            .filter(|cell| !cell.is_empty())
+    };
+    let is_numbered = cells().all(is_number)
+        && [0, 1]
+            .into_iter()
+            .any(|first| cells().zip(first..).all(|(cell, at)| cell.parse() == Ok(at)));
+    let is_data = has_positions || cells().any(|cell| cell.starts_with(|c: char| c.is_ascii_digit()));
+    Some((
+        separator,
+        if is_data && !is_numbered {
+            Header::Positions(widths(separator).max()?)
+        } else {
+            Header::FirstRow
+        },
+    ))
 }
 
 /// Reads a table.
@@ -108,27 +161,32 @@ impl<R: BufRead> Table<R> {
                         maps other names";
             FormatError::new(1, problem, hint)
         };
-        let separator = detect_separator(&String::from_utf8_lossy(&head), options).ok_or_else(nameless)?;
+        let (separator, kind) = detect(&String::from_utf8_lossy(&head), options).ok_or_else(nameless)?;
         let mut reader = ReaderBuilder::new()
             .delimiter(separator as u8)
             .has_headers(false)
             .flexible(true)
             .from_reader(Cursor::new(head).chain(input));
         let mut header = StringRecord::new();
-        while reader
-            .read_record(&mut header)
-            .map_err(|error| to_format_error(&error))?
-        {
-            if let Some(layout) = layout_of(&header.iter().map(unquote).collect::<Vec<_>>(), options) {
+        loop {
+            if let Header::Positions(columns) = kind {
+                header.extend((0..columns).map(|position| position.to_string()));
+            } else if !reader
+                .read_record(&mut header)
+                .map_err(|error| to_format_error(&error))?
+            {
+                return Err(nameless());
+            }
+            let layout = layout_of(&header.iter().map(unquote).collect::<Vec<_>>(), options);
+            if layout.is_some() || !matches!(kind, Header::Known) {
                 return Ok(Table {
                     reader,
                     separator,
                     header,
-                    layout,
+                    layout: layout.unwrap_or(Layout::Operations),
                 });
             }
         }
-        Err(nameless())
     }
 
     pub(super) fn names(&self) -> Vec<String> {
@@ -147,10 +205,8 @@ impl<R: BufRead> Table<R> {
             .map_err(|error| to_format_error(&error))?
         {
             let line = record.position().map_or(1, csv::Position::line);
-            let cells: Vec<Cow<str>> = record
-                .iter()
-                .map(|cell| trim_cell(cell, self.separator))
-                .collect();
+            let mut cells = Vec::with_capacity(columns);
+            cells.extend(record.iter().map(|cell| trim_cell(cell, self.separator)));
             let width = cells
                 .iter()
                 .rposition(|cell| !cell.is_empty())
@@ -184,7 +240,8 @@ fn to_format_error(error: &csv::Error) -> FormatError {
 
 /// A cell without surrounding space. Spreadsheets separate by semicolons where the comma is the decimal mark.
 fn trim_cell(text: &str, separator: char) -> Cow<'_, str> {
-    let text = text.trim();
+    let is_trimmed = matches!(text.as_bytes(), [33..127] | [33..127, .., 33..127]);
+    let text = if is_trimmed { text } else { text.trim() };
     let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let decimal = |(whole, rest)| digits(whole) && digits(rest);
     match separator == ';' && text.split_once(',').is_some_and(decimal) {
@@ -205,7 +262,8 @@ fn parse_cell<'a>(text: &'a str, values: &mut Values) -> Datum<'a> {
         return Datum::Int(number);
     }
     if !text.starts_with(char::is_alphabetic) && text.parse::<f64>().is_ok() {
-        return Datum::Number(text.as_bytes());
+        // A data frame writes the integers of a column with gaps as `7.0`.
+        return whole_float(text.as_bytes()).map_or(Datum::Number(text.as_bytes()), Datum::Int);
     }
     if text.starts_with(['[', '{', '(', '"']) {
         let mut scanner = Scanner::new(text.as_bytes(), Notation::Json);

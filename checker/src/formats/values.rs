@@ -188,6 +188,15 @@ pub(super) fn quote(text: &str) -> String {
     }
 }
 
+/// A datum in a message. Only a string has quotes.
+pub(super) fn literal(datum: Datum) -> String {
+    match datum {
+        Datum::Nil | Datum::Bool(_) | Datum::Int(_) => spelling(datum).into_owned(),
+        Datum::Nested(..) => quote(&String::from_iter(spelling(datum).split_whitespace())),
+        _ => quote(&spelling(datum)),
+    }
+}
+
 /// An integer, also if it is written with a decimal point or as a string.
 #[inline]
 pub(super) fn whole_number(datum: Datum) -> Option<i128> {
@@ -202,7 +211,7 @@ pub(super) fn whole_number(datum: Datum) -> Option<i128> {
     }
 }
 
-fn whole_float(digits: &[u8]) -> Option<i64> {
+pub(super) fn whole_float(digits: &[u8]) -> Option<i64> {
     let number: f64 = utf8(digits).ok()?.parse().ok()?;
     (number.fract() == 0.0 && number.abs() <= MAX_EXACT_INTEGER).then_some(number as i64)
 }

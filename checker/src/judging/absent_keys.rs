@@ -156,8 +156,7 @@ impl Interpretation<'_> {
             .filter(|value| *value != Value::Nil);
         let initial = initial.or_else(|| Some(zero.clone()));
         let history = replace_absence(self.history, zero, nil_read);
-        self.model
-            .classify(&history, &ModelOptions { initial, nil_read }, self.options)
+        self.classify(&history, &ModelOptions { initial, nil_read })
     }
 
     fn check_failed_reads(&self) -> Option<Classified> {

@@ -1,10 +1,13 @@
 //! Qualifies a finding if another model with the same operations would disagree.
 
+use rustc_hash::FxHashMap;
+
 use super::Interpretation;
+use super::results::{Interpreted, ResultModel};
 use crate::history::access::{elements_of, is_ok};
-use crate::history::{Operation, Value};
+use crate::history::{Function, History, Operation, Value};
 use crate::messaging::{locks, queues};
-use crate::models::{ModelName, ModelOptions};
+use crate::models::{ModelName, ModelOptions, NilRead};
 use crate::recorded::{finals, mark_unknown, unless_interrupted};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
@@ -26,7 +29,63 @@ fn is_drain(operation: &Operation) -> bool {
     operation.f.name() == "drain"
 }
 
+/// The result of an append that is no higher than that of an earlier append to its key.
+fn find_falling_position(history: &History) -> Option<i64> {
+    let mut events = Vec::new();
+    for one in history
+        .operations
+        .iter()
+        .filter(|one| one.f == Function::Append && is_ok(one))
+    {
+        if let Value::Int(position) = one.completion.value
+            && one.completion.value != one.argument
+        {
+            events.extend([
+                (one.invoked.index, false, position, &one.key),
+                (one.returned(), true, position, &one.key),
+            ]);
+        }
+    }
+    events.sort_unstable();
+    let mut highest = FxHashMap::default();
+    events.into_iter().find_map(|(_, has_returned, position, key)| {
+        let highest = highest.entry(key).or_insert(None);
+        *highest = has_returned.then_some(position).max(*highest);
+        (!has_returned && Some(position) <= *highest).then_some(position)
+    })
+}
+
 impl Interpretation<'_> {
+    /// The finding that replaces a valid one, if the results that the user wants checked contradict a stricter model.
+    pub(super) fn find_blind_spot_of_results(
+        &self,
+        interpreted: &Interpreted,
+        finding: &Finding,
+    ) -> Option<Finding> {
+        let meaning = self.model_options(NilRead::Unknown);
+        let sums = || ResultModel::of(interpreted, ModelName::LinearizableCounter, &meaning);
+        let is_echo =
+            |one: &&Operation| one.f == Function::Add && is_ok(one) && one.completion.value == one.argument;
+        let reason = match self.model {
+            ModelName::Counter | ModelName::LinearizableCounter
+                if sums().is_none() && self.history.operations.iter().filter(is_echo).count() > 1 =>
+            {
+                let reason = "each add returns its amount or nothing. If those are sums, name the function increment; otherwise omit --results use";
+                reason.to_owned()
+            }
+            ModelName::AppendList => format!(
+                "an append returned {}, which is no higher than the result of an earlier one. Positions need your own model; --results ignore leaves them unchecked",
+                find_falling_position(self.history)?
+            ),
+            ModelName::Counter if self.question.model.is_none() => {
+                let strict = sums()?.classify(self.history, &meaning, self.options);
+                (strict.verdict != Verdict::Valid).then(|| format!("the reads are within their bounds. Pass --model counter to accept that, or --model linearizable-counter to compare them with the returned sums: {}", strict.sentence.trim_end_matches('.')))?
+            }
+            _ => return None,
+        };
+        Some(mark_unknown(finding.clone(), &reason))
+    }
+
     /// Qualifies a valid finding if the model cannot see a violation that its users usually look for.
     pub(super) fn find_blind_spot(&self, mut finding: Finding) -> Finding {
         match self.model {

@@ -4,6 +4,7 @@ mod etcd;
 mod fields;
 mod messaging;
 mod models;
+mod questions;
 mod shared;
 mod text;
 
@@ -15,6 +16,7 @@ fn perjury(folder: &Path, arguments: &str) -> Command {
     command
         .args(arguments.split_whitespace())
         .current_dir(folder)
+        .env("TMPDIR", folder)
         .env_remove("GITHUB_STEP_SUMMARY")
         .env_remove("GITHUB_ACTIONS")
         .stdin(Stdio::null());

@@ -231,7 +231,7 @@ impl Audit {
         if let Some((line, mark)) = &usage.missing_mark {
             let problem = format!("the type is ok, but the field {} says otherwise", quote(name));
             let hint = format!(
-                "if it does, add --mark {}; if it does not, add --ignore-field {}",
+                "if it does, add --mark {}; to leave it unchecked, add --ignore-field {}",
                 argument(mark),
                 argument(name)
             );
@@ -265,7 +265,7 @@ impl Audit {
             if layout == Layout::Events {
                 let problem = format!("the type is ok, but the field {} says otherwise", quote(name));
                 let hint = format!(
-                    "if it does, add --field status={0}; if it does not, add --ignore-field {0}",
+                    "if it does, add --field status={0}; to leave it unchecked, add --ignore-field {0}",
                     argument(name)
                 );
                 return Some(FormatError::new(line, problem, hint));
@@ -489,7 +489,7 @@ fn reject(line: u64, name: &str, what: &str, role: Role, more: &str) -> FormatEr
         line,
         format!("the field {} is not used, but may hold {what}", quote(name)),
         format!(
-            "if it does, add --field {}={word}{more}; if it does not, add --ignore-field {word}",
+            "if it does, add --field {}={word}{more}; to leave it unchecked, add --ignore-field {word}",
             role.name()
         ),
     )

@@ -112,11 +112,17 @@ struct Field {
 /// The field that followed another one last time, and the bytes between their values. Records of a file mostly have the
 /// same fields in the same order, so one comparison replaces scanning a name and looking it up.
 #[derive(Clone, Copy)]
-struct Prediction {
+pub(super) struct Prediction {
     bytes: u128,
     mask: u128,
     length: usize,
     field: u32,
+}
+
+impl Default for Prediction {
+    fn default() -> Self {
+        Prediction::NONE
+    }
 }
 
 impl Prediction {
@@ -128,7 +134,7 @@ impl Prediction {
         field: 0,
     };
 
-    fn new(text: &[u8], notation: Notation, field: u32) -> Prediction {
+    pub(super) fn new(text: &[u8], notation: Notation, field: u32) -> Prediction {
         // Without a delimiter at its end, the text could be the beginning of a longer name.
         let delimited = text.ends_with(b" ") || text.ends_with(b":") && notation == Notation::Json;
         let mut bytes = [0; 16];
@@ -144,10 +150,13 @@ impl Prediction {
         }
     }
 
+    /// Skips the predicted name if it comes next, and returns its field.
     #[inline(always)]
-    fn matches(&self, text: &[u8]) -> bool {
-        text.first_chunk()
-            .is_some_and(|bytes| u128::from_le_bytes(*bytes) & self.mask == self.bytes)
+    pub(super) fn skip(&self, scanner: &mut Scanner) -> Option<u32> {
+        (u128::from_le_bytes(*scanner.rest().first_chunk()?) & self.mask == self.bytes).then(|| {
+            scanner.advance(self.length);
+            self.field
+        })
     }
 }
 
@@ -204,10 +213,8 @@ impl<'o> Fields<'o> {
         scanner.advance(1);
         let mut field = 0;
         loop {
-            let next = &self.fields[field as usize].next;
-            if next.matches(scanner.rest()) {
-                scanner.advance(next.length);
-                field = next.field;
+            if let Some(next) = self.fields[field as usize].next.skip(scanner) {
+                field = next;
             } else {
                 let from = scanner.at();
                 if scanner.close(b'}')? {

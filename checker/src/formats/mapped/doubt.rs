@@ -8,16 +8,17 @@ use crate::history::Function;
 /// A longer value is matched by its beginning.
 const MAX_VALUE_CHARACTERS: usize = 40;
 
+#[doc(hidden)]
 #[derive(Clone, Debug)]
-pub(in crate::formats) struct Doubt {
-    line: u64,
-    problem: String,
+pub struct Doubt {
+    pub line: u64,
+    pub problem: String,
     /// Each answer, with the options that give it.
     pub choices: Vec<(&'static str, String)>,
 }
 
 impl Doubt {
-    pub fn new(line: u64, problem: String) -> Self {
+    pub(in crate::formats) fn new(line: u64, problem: String) -> Self {
         Doubt {
             line,
             problem,
@@ -25,20 +26,26 @@ impl Doubt {
         }
     }
 
-    pub fn or(mut self, answer: &'static str, options: String) -> Self {
+    pub(in crate::formats) fn or(mut self, answer: &'static str, options: String) -> Self {
         self.choices.push((answer, options));
         self
     }
 
-    pub fn or_ignore(self, path: &str) -> Self {
+    pub(in crate::formats) fn or_ignore(self, path: &str) -> Self {
         self.or("it does not matter", format!("--ignore-field {}", argument(path)))
     }
 
-    pub fn or_field(self, answer: &'static str, role: &str, path: &str) -> Self {
+    pub(in crate::formats) fn or_field(self, answer: &'static str, role: &str, path: &str) -> Self {
         self.or(answer, format!("--field {}", argument(&format!("{role}={path}"))))
     }
 
-    pub fn or_mark(self, answer: &'static str, meaning: &str, path: &str, value: &str) -> Self {
+    pub(in crate::formats) fn or_mark(
+        self,
+        answer: &'static str,
+        meaning: &str,
+        path: &str,
+        value: &str,
+    ) -> Self {
         let mut value = match value.char_indices().nth(MAX_VALUE_CHARACTERS) {
             Some((end, _)) => format!("{}*", &value[..end]),
             None => value.to_owned(),
@@ -53,7 +60,7 @@ impl Doubt {
     }
 
     /// Offers each outcome that an operation with this function can have.
-    pub fn or_outcomes(self, f: &Function, path: &str, value: &str) -> Self {
+    pub(in crate::formats) fn or_outcomes(self, f: &Function, path: &str, value: &str) -> Self {
         // A zero value also matches the records of functions that never have the field.
         let is_scoped = ["null", "false", "0", ""].contains(&value) && known_function(f.name()).is_some();
         let scope = if is_scoped { format!("{f}.") } else { String::new() };
@@ -75,7 +82,7 @@ impl Doubt {
         })
     }
 
-    pub fn to_error(&self) -> FormatError {
+    pub(in crate::formats) fn to_error(&self) -> FormatError {
         let choices = self
             .choices
             .iter()

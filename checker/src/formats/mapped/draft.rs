@@ -7,15 +7,15 @@ use super::source::Source;
 use super::survey::Survey;
 use crate::formats::fields::Role;
 use crate::formats::marks::{Signal, known_function};
-use crate::formats::scan::Datum;
-use crate::formats::values::{quote, spelling};
+
+use crate::formats::values::literal;
 
 /// How a few records were read, and the parts of the mapping that were inferred.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Draft {
-    /// One line for each record. They hold the file's text.
-    pub records: Vec<String>,
+    /// Each record's line and description. They hold the file's text.
+    pub records: Vec<(u64, String)>,
     /// Values for `--records`.
     pub lists: Vec<String>,
     /// Values for `--field`.
@@ -77,10 +77,7 @@ impl Draft {
                 Use::Unused if path.marks.is_empty() => "not used",
                 _ => "outcome",
             };
-            let value = match datum {
-                Datum::Nil | Datum::Bool(_) | Datum::Int(_) => spelling(datum).into_owned(),
-                _ => quote(&spelling(datum)),
-            };
+            let value = literal(datum);
             Some(match used == path.text {
                 true => format!("{used}={value}"),
                 false => format!("{}={value} ({used})", path.text),
@@ -94,6 +91,6 @@ impl Draft {
         };
         let fields = Vec::from_iter(fields.take(MAX_FIELDS)).join(", ");
         self.records
-            .push(format!("line {}: {f}, {outcome}: {fields}", record.line));
+            .push((record.line, format!("{f}, {outcome}: {fields}")));
     }
 }

@@ -54,6 +54,8 @@ impl Conventions<'_> {
         let text = to_text(value);
         let datum = if is_empty(value) {
             Datum::Nil
+        } else if let Value::Int(number) = value {
+            Datum::Int(*number)
         } else {
             Datum::Text(text.as_bytes())
         };
@@ -72,6 +74,48 @@ impl Conventions<'_> {
     }
 }
 
+/// What occurs in a history, from one pass over it.
+#[derive(Default)]
+struct Seen {
+    has_appends: bool,
+    has_deletes: bool,
+    has_other_functions: bool,
+    reads_lists: bool,
+    reads_absent: bool,
+    reads_omitted: bool,
+    reads_null: bool,
+    reads_zero: bool,
+    writes_omitted: bool,
+    writes_zero: bool,
+}
+
+impl Seen {
+    fn in_all(operations: &[Operation], zero: &Value) -> Self {
+        let mut seen = Seen::default();
+        for one in operations {
+            seen.has_appends |= one.f == Function::Append;
+            seen.has_deletes |= one.f == Function::Delete;
+            if let Some(value) = written(one) {
+                seen.writes_omitted |= is(value, OMITTED);
+                seen.writes_zero |= value == zero;
+            } else if let Some(value) = read_value(one) {
+                seen.reads_lists |= matches!(value, Value::List(_));
+                seen.reads_absent |= is(value, ABSENT);
+                seen.reads_omitted |= is(value, OMITTED);
+                seen.reads_null |= *value == Value::Nil;
+                seen.reads_zero |= value == zero;
+            } else {
+                seen.has_other_functions |= !matches!(one.f, Function::Read | Function::Delete);
+            }
+        }
+        seen
+    }
+
+    fn is_register(&self) -> bool {
+        !(self.has_other_functions || self.has_appends && self.reads_lists)
+    }
+}
+
 /// Replaces the stand-ins. Returns whether any successful read may have found nothing, and what remains in doubt.
 pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option<Doubt>) {
     let operations = &raw.sequenced.history.operations;
@@ -79,27 +123,26 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
         operations.iter().filter_map(written),
         operations.iter().filter_map(read_value),
     );
-    let has_appends = operations.iter().any(|one| one.f == Function::Append);
-    let has_lists = reads.clone().any(|value| matches!(value, Value::List(_)));
-    let is_register = !(has_appends && has_lists)
-        && operations
-            .iter()
-            .all(|one| written(one).is_some() || matches!(one.f, Function::Read | Function::Delete));
-    let zero = match reads.clone().chain(writes.clone()).find(|value| !is_empty(value)) {
+    let first = reads.chain(writes).find(|value| !is_empty(value));
+    let zero = match first {
         Some(Value::Int(_)) => Value::Int(0),
         Some(Value::Text(_)) => Value::from(""),
         Some(Value::Bool(_)) => Value::Bool(false),
-        Some(Value::List(_)) if !is_register => Value::from(Vec::new()),
+        Some(Value::List(_)) if !Seen::in_all(operations, &Value::Nil).is_register() => {
+            Value::from(Vec::new())
+        }
         _ => Value::Nil,
     };
-    let (reads_absent, reads_omitted) = (
-        reads.clone().any(|value| is(value, ABSENT)),
-        reads.clone().any(|value| is(value, OMITTED)),
-    );
-    let (reads_null, reads_zero) = (
-        reads.clone().any(|value| *value == Value::Nil),
-        reads.clone().any(|value| *value == zero),
-    );
+    let seen = Seen::in_all(operations, &zero);
+    let is_register = seen.is_register();
+    let Seen {
+        has_appends,
+        reads_absent,
+        reads_omitted,
+        reads_null,
+        reads_zero,
+        ..
+    } = seen;
     let marks_absence = file
         .options
         .marks
@@ -110,11 +153,12 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
     let is_omitted = |one: &&Operation| written(one).is_some_and(|value| is(value, OMITTED));
     let valueless = operations
         .iter()
+        .take_while(|_| seen.writes_omitted)
         .filter(is_omitted)
         .find(|one| one.completion.outcome != Outcome::Info);
     let is_declared_zero = file.mark(&Function::Write, file.value_path, &Value::Nil) == Some(Signal::Ok);
-    let omits_zero = valueless.is_some() || is_declared_zero && operations.iter().any(|one| is_omitted(&one));
-    let writes_zero = omits_zero || writes.clone().any(|value| *value == zero);
+    let omits_zero = valueless.is_some() || is_declared_zero && seen.writes_omitted;
+    let writes_zero = omits_zero || seen.writes_zero;
     let is_text = zero == Value::from("");
     let merges = is_register
         && zero != Value::Nil
@@ -133,9 +177,10 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
         };
     // A delete that became a write would lose its result.
     let has_result = |one: &Operation| one.f == Function::Delete && one.completion.value != Value::Nil;
-    let zero_is_nil = merges && !writes_zero && file.initial.is_none() && operations.iter().any(has_result);
+    let has_results = seen.has_deletes && operations.iter().any(has_result);
+    let zero_is_nil = merges && !writes_zero && file.initial.is_none() && has_results;
     let (merges, states_absence) = (merges && !zero_is_nil, states_absence || zero_is_nil);
-    if merges && operations.iter().any(has_result) {
+    if merges && has_results {
         raw.notes.unused_fields.push("results of delete".to_owned());
     }
     let omitted_is_zero =
@@ -150,6 +195,22 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
         );
         let doubt = doubt.or_mark("it wrote a zero value", "write.ok", file.value_path, "null");
         Some(doubt.or_mark("it deleted the key", "write.delete", file.value_path, "null"))
+    } else if merges
+        && reads_absent
+        && !writes_zero
+        && file.initial.is_none()
+        && file.mark_of_result(&zero).is_none()
+        && let Some(read) = operations.iter().find(|one| read_value(one) == Some(&zero))
+    {
+        let problem = format!(
+            "this read found {zero}, which was never written, while others found nothing; that is a violation unless both mean the same"
+        );
+        Some(Doubt::new(line(read), problem).or_mark(
+            "they do, so that the difference goes unchecked",
+            "absent",
+            file.result_path,
+            &to_text(&zero),
+        ))
     } else if is_register && (!file.has_flag || !reads_omitted || omitted_is_zero) {
         unclear_result(raw, file, states_absence || merges)
     } else {
@@ -164,7 +225,7 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
             doubt.or_outcomes(&read.f, file.result_path, "null")
         })
     };
-    let doubt = doubt.or_else(|| unclear_dequeue(raw, file));
+    let doubt = doubt.or_else(|| seen.has_other_functions.then(|| unclear_dequeue(raw, file))?);
     let zero_if = |condition: bool| if condition { zero.clone() } else { Value::Nil };
     let has_zero = merges || writes_zero || file.initial == Some(&zero);
     let expects_nothing =
@@ -195,7 +256,8 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
                 }
                 (Function::Cas, [old, new]) => vec![old.clone(), replace(new)].into(),
                 (Function::Delete, _) if merges => zero.clone(),
-                _ => replace(value),
+                _ if zero_is_nil || is(value, ABSENT) || is(value, OMITTED) => replace(value),
+                _ => continue,
             };
         }
         if merges && operation.f == Function::Delete {

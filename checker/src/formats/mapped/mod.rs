@@ -12,6 +12,7 @@ mod outcome;
 mod own;
 mod paths;
 mod plan;
+mod questions;
 mod rows;
 mod source;
 mod survey;
@@ -27,21 +28,23 @@ use super::operations::OperationReader;
 use super::record::{EventReader, parse_kind};
 use super::scan::{Datum, ScanError};
 use super::values::{quote, spelling};
-use super::{FileFormat, FormatError, RawHistory, ReadOptions};
+use super::{FileFormat, FormatError, Parts, RawHistory, ReadOptions};
 use crate::history::{Function, Value};
-use doubt::Doubt;
+
 use names::Flag;
 use outcome::Record;
 use paths::{Paths, ROOT, datum_at};
 use plan::{Plan, Use};
 use source::Source;
 use survey::{Classifier, Kind, Survey};
-use times::ZeroEnds;
+use times::{Counters, ZeroEnds};
 use unused::UnusedFields;
 
+pub use doubt::Doubt;
 pub use draft::Draft;
 pub(crate) use names::reports_absent_key;
 pub(super) use names::{is_code, suggests_role};
+pub use questions::Questions;
 
 /// The number of functions of which the draft shows a record.
 const SHOWN_CLASSES: usize = 4;
@@ -62,6 +65,14 @@ pub struct ReadContext<'c> {
     pub is_doubt: bool,
     /// The answers to the error, each with its options.
     pub choices: Vec<(&'static str, String)>,
+    /// Set if no compare-and-set has an outcome. They count as successful, and this is the question if that causes a violation.
+    pub about_swaps: Option<Doubt>,
+    /// Whether the caller asks `if_invalid`, which is otherwise an error.
+    pub asks_after_check: bool,
+    /// A doubt that could only excuse a violation.
+    pub if_invalid: Option<Doubt>,
+    /// The files that the input joins, if any.
+    pub parts: Parts,
 }
 
 impl ReadContext<'_> {
@@ -169,17 +180,7 @@ pub(super) fn read(
     input
         .read_to_end(&mut text)
         .map_err(|error| FormatError::input(1, &error))?;
-    let syntax = match format {
-        FileFormat::Csv => None,
-        FileFormat::Edn | FileFormat::KvLog => Some(Syntax::Edn),
-        _ => Some(Syntax::Json),
-    };
-    let (source, mut paths) = (Source::find(&text, syntax, options)?, Paths::new(options));
-    let classifier = Classifier::new(
-        &source,
-        &mut paths,
-        options.format == Some(FileFormat::Operations),
-    );
+    let (source, mut paths, classifier) = open(&text, format, options)?;
     if !options.own_operations.is_empty() {
         return own::read(source, paths, classifier, context);
     }
@@ -200,9 +201,10 @@ pub(super) fn read(
         unused: UnusedFields::new(&survey, &plans),
         survey: &survey,
         plans: &plans,
-        doubt: source.doubt.clone(),
+        doubt: source.doubts.first().cloned(),
         possible_miss: None,
         zero_ends: ZeroEnds::default(),
+        counters: Counters::find(&paths, &plans),
         records: 0,
         skipped: 0,
         shown: 0,
@@ -219,6 +221,25 @@ pub(super) fn read(
     Ok(raw)
 }
 
+fn open<'t>(
+    text: &'t [u8],
+    format: FileFormat,
+    options: &'t ReadOptions,
+) -> Result<(Source<'t>, Paths<'t>, Classifier), FormatError> {
+    let syntax = match format {
+        FileFormat::Csv => None,
+        FileFormat::Edn | FileFormat::KvLog => Some(Syntax::Edn),
+        _ => Some(Syntax::Json),
+    };
+    let (source, mut paths) = (Source::find(text, syntax, options)?, Paths::new(options));
+    let classifier = Classifier::new(
+        &source,
+        &mut paths,
+        options.format == Some(FileFormat::Operations),
+    );
+    Ok((source, paths, classifier))
+}
+
 /// The second pass over the records.
 struct Pass<'p> {
     classifier: Classifier,
@@ -232,6 +253,7 @@ struct Pass<'p> {
     doubt: Option<Doubt>,
     possible_miss: Option<Doubt>,
     zero_ends: ZeroEnds,
+    counters: Option<Counters>,
     records: u64,
     skipped: u64,
     /// The number of classes that the draft shows.
@@ -310,6 +332,9 @@ impl Pass<'_> {
             }
         }
         self.zero_ends.add(&record, &result);
+        if let Some(counters) = &mut self.counters {
+            counters.add(&record);
+        }
         self.reader.add(&mut result.row, line)
     }
 
@@ -317,7 +342,7 @@ impl Pass<'_> {
         self,
         paths: &Paths,
         initial: Option<(String, Value)>,
-        context: &ReadContext,
+        context: &mut ReadContext,
     ) -> Result<RawHistory, FormatError> {
         let mut raw = self.reader.finish()?;
         let (layout, survey) = (self.classifier.layout, self.survey);
@@ -358,15 +383,21 @@ impl Pass<'_> {
         let (has_misses, about_values) = empty_values::resolve(&mut raw, &conventions);
         raw.mapped.initial = initial.or(raw.mapped.initial);
         raw.notes.unused_fields.extend(self.unused.results(paths));
+        let about_fields = |if_valid| self.unused.doubt(paths, &raw.sequenced.history, if_valid);
+        context.if_invalid = about_fields(false);
         let doubt = self
             .doubt
             .or(about_initial.filter(|_| context.initial.is_none()))
-            .or_else(|| self.unused.doubt(paths, &raw.sequenced.history));
+            .or_else(|| about_fields(context.asks_after_check));
+        let (about_swaps, omits_false) =
+            unclear_values::omitted_mismatch(&raw, paths, survey, self.plans).unzip();
+        context.about_swaps = about_swaps.clone().filter(|_| layout == Layout::Operations);
         raw.mapped.doubt = doubt
             .or(self.possible_miss.filter(|_| !has_misses))
             .or(about_values)
             .or(self.zero_ends.doubt())
-            .or_else(|| unclear_values::omitted_mismatch(&raw, paths, survey, self.plans));
+            .or_else(|| self.counters?.doubt(paths))
+            .or(about_swaps.filter(|_| omits_false == Some(true)));
         raw.mapped.layout = Some(layout);
         raw.notes.unused_records += self.skipped;
 

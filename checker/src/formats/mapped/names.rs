@@ -1,5 +1,7 @@
 //! The names and words that need no mapping. Case and punctuation do not count.
 
+use std::borrow::Cow;
+
 use crate::formats::fields::{Hint, Role, split_words};
 use crate::formats::marks::Signal;
 use crate::formats::scan::Datum;
@@ -70,14 +72,30 @@ pub(super) fn flag(name: &str) -> Option<Flag> {
 }
 
 /// A datum as a normalized word, unless it is too long for one or has digits.
-fn word_of(datum: Datum) -> Option<String> {
+fn word_of(datum: Datum<'_>) -> Option<Cow<'_, str>> {
+    if let Datum::Text(text) = datum
+        && text.len() <= 24
+        && text.iter().all(u8::is_ascii_lowercase)
+    {
+        return str::from_utf8(text).ok().map(Cow::Borrowed);
+    }
     let is_word = matches!(datum, Datum::Text(text) | Datum::Escaped(text)
         if text.len() <= 24 && (text.contains(&b'\\') || !text.iter().any(u8::is_ascii_digit)));
-    is_word.then(|| normalize(&spelling(datum)))
+    is_word.then(|| normalize(&spelling(datum)).into())
 }
 
 /// The outcome that a status, a tag or a result names.
+#[inline]
 pub(super) fn signal(datum: Datum) -> Option<Signal> {
+    match datum {
+        Datum::Text(b"ok") => Some(Signal::Ok),
+        Datum::Text([] | [.., b'0'..=b'9']) => None,
+        Datum::Text(_) | Datum::Escaped(_) => signal_of_word(datum),
+        _ => None,
+    }
+}
+
+fn signal_of_word(datum: Datum) -> Option<Signal> {
     Some(match &*word_of(datum)? {
         "ok" | "success" | "successful" | "succeeded" | "done" | "completed" | "value" | "found" | "some"
         | "written" | "stored" | "deleted" | "swapped" | "readok" | "writeok" | "getok" | "putok"

@@ -38,7 +38,7 @@ pub(super) struct Evidence {
     pub possible_miss: Option<Doubt>,
     /// The outcome that overrides all others.
     decisive: Option<Signal>,
-    stated: Vec<Signal>,
+    stated: Signals,
     /// The fields for which the user has marked another value as a success.
     unmatched: Vec<usize>,
     /// The outcome unless something went wrong: `found` is also false after a timeout.
@@ -47,6 +47,24 @@ pub(super) struct Evidence {
     /// A status that is false, and whether one is true.
     denial: Option<usize>,
     is_affirmed: bool,
+}
+
+/// A set that needs no allocation.
+#[derive(Default)]
+struct Signals(u8);
+
+impl Signals {
+    fn push(&mut self, signal: Signal) {
+        self.0 |= 1 << signal as u8;
+    }
+
+    fn extend(&mut self, signal: Option<Signal>) {
+        signal.into_iter().for_each(|one| self.push(one));
+    }
+
+    fn contains(&self, signal: &Signal) -> bool {
+        self.0 & 1 << *signal as u8 != 0
+    }
 }
 
 impl Evidence {
@@ -72,7 +90,11 @@ impl Record<'_> {
     pub fn outcome(&self, has_ended: bool, evidence: &mut Evidence) -> Signal {
         self.read_marks(evidence);
         for &path in &self.plan.order {
-            if !evidence.marked.contains(&path) {
+            let is_silent = matches!(
+                self.plan.uses[path],
+                Use::Unused | Use::Role(Role::Process | Role::Function | Role::Key | Role::Start | Role::End)
+            );
+            if !is_silent && !evidence.marked.contains(&path) {
                 self.read_field(path, evidence);
             }
         }

@@ -1,10 +1,12 @@
 //! Flattens a record into its fields, each named by a path such as `output.value`.
 
+use std::borrow::Cow;
+
 use rustc_hash::FxHashMap;
 
 use super::names;
 use crate::formats::ReadOptions;
-use crate::formats::fields::{Hint, Layout, Role};
+use crate::formats::fields::{Hint, Layout, Prediction, Role};
 use crate::formats::marks::known_function;
 use crate::formats::options::same_name;
 use crate::formats::scan::{Datum, ScanError, Scanner, UNCLOSED_MAP};
@@ -61,6 +63,8 @@ pub(super) struct Path {
     /// Whether some of its entries have no path.
     pub overflows: bool,
     children: FxHashMap<Box<[u8]>, usize>,
+    /// Its first entry, and the entry after it.
+    predictions: [Prediction; 2],
 }
 
 impl Path {
@@ -112,7 +116,33 @@ impl<'o> Paths<'o> {
         scanner: &mut Scanner<'a>,
         cells: &mut Vec<Cell<'a>>,
     ) -> Result<(), ScanError> {
-        for_each_entry(scanner, |name, datum| self.add(parent, name, datum, cells))
+        if scanner.peek()? != b'{' {
+            return for_each_entry(scanner, |name, datum| self.add(parent, name, datum, cells));
+        }
+        scanner.advance(1);
+        let mut previous = parent;
+        loop {
+            let (from, slot) = (scanner.at(), usize::from(previous != parent));
+            if let Some(path) = self.all[previous].predictions[slot].skip(scanner) {
+                previous = path as usize;
+            } else if scanner.close(b'}')? {
+                return Ok(());
+            } else if let Some(path) = self.number(parent, &scan_name(scanner)?)? {
+                self.all[previous].predictions[slot] =
+                    Prediction::new(scanner.since(from), scanner.notation(), path as u32);
+                previous = path;
+            } else {
+                scanner.datum()?;
+                continue;
+            }
+            if let Some(text) = scanner.short_string() {
+                cells.push((previous, Datum::Text(text)));
+            } else if let Some(number) = scanner.natural() {
+                cells.push((previous, Datum::Int(number)));
+            } else {
+                self.add_at(previous, scanner.datum()?, cells);
+            }
+        }
     }
 
     /// Adds a field, with those inside it.
@@ -123,6 +153,14 @@ impl<'o> Paths<'o> {
         datum: Datum<'a>,
         cells: &mut Vec<Cell<'a>>,
     ) -> Result<(), ScanError> {
+        if let Some(path) = self.number(parent, name)? {
+            self.add_at(path, datum, cells);
+        }
+        Ok(())
+    }
+
+    /// The number of a field, unless its map has too many.
+    pub fn number(&mut self, parent: usize, name: &[u8]) -> Result<Option<usize>, ScanError> {
         let Path {
             children,
             is_ancestor,
@@ -138,10 +176,15 @@ impl<'o> Paths<'o> {
             }
             None if !is_named && (children.len() >= MAX_CHILDREN || self.all.len() >= MAX_PATHS) => {
                 self.all[parent].overflows = true;
-                return Ok(());
+                return Ok(None);
             }
             None => self.create(parent, name),
         };
+        Ok(Some(path))
+    }
+
+    #[inline]
+    pub fn add_at<'a>(&mut self, path: usize, datum: Datum<'a>, cells: &mut Vec<Cell<'a>>) {
         cells.push((path, datum));
         let found = &mut self.all[path];
         match datum {
@@ -159,7 +202,6 @@ impl<'o> Paths<'o> {
             }
             _ => {}
         }
-        Ok(())
     }
 
     fn create(&mut self, parent: usize, name: &[u8]) -> usize {
@@ -231,12 +273,19 @@ pub(super) fn for_each_entry<'a>(
     }
     scanner.advance(1);
     while !scanner.close(b'}')? {
-        match scanner.datum()? {
-            Datum::Nested(..) => return Err(UNCLOSED_MAP),
-            Datum::Text(name) if name.contains(&b'\n') => return Err(UNCLOSED_MAP),
-            Datum::Text(name) => visit(name, scanner.datum()?)?,
-            name => visit(spelling(name).as_bytes(), scanner.datum()?)?,
-        }
+        visit(&scan_name(scanner)?, scanner.datum()?)?;
     }
     Ok(())
+}
+
+/// Takes the name of an entry, and the space after it.
+fn scan_name<'a>(scanner: &mut Scanner<'a>) -> Result<Cow<'a, [u8]>, ScanError> {
+    let name = match scanner.datum()? {
+        Datum::Nested(..) => return Err(UNCLOSED_MAP),
+        Datum::Text(name) if name.contains(&b'\n') => return Err(UNCLOSED_MAP),
+        Datum::Text(name) => name.into(),
+        name => spelling(name).into_owned().into_bytes().into(),
+    };
+    // This also fails if the end of the text may have cut the name short.
+    scanner.peek().map(|_| name)
 }

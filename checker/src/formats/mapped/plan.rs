@@ -30,6 +30,8 @@ pub(super) struct Plan {
     pub is_wrapper: Vec<bool>,
     /// The paths that are not skipped, with the best candidate for each role first.
     pub order: Vec<usize>,
+    /// Those of `order` that have each role.
+    by_role: [Vec<usize>; Role::Duration as usize + 1],
 }
 
 impl Plan {
@@ -55,10 +57,16 @@ impl Plan {
     }
 
     pub fn paths_of(&self, role: Role) -> impl Iterator<Item = usize> {
-        self.order
-            .iter()
-            .copied()
-            .filter(move |path| self.uses[*path] == Use::Role(role))
+        self.by_role[role as usize].iter().copied()
+    }
+
+    fn index_roles(&mut self) {
+        self.by_role = Default::default();
+        for &path in &self.order {
+            if let Use::Role(role) = self.uses[path] {
+                self.by_role[role as usize].push(path);
+            }
+        }
     }
 
     /// The best field for the result of a read.
@@ -127,6 +135,7 @@ impl<'p> Planner<'p> {
             is_given: all.iter().map(|path| self.given(path).is_some()).collect(),
             is_wrapper: vec![false; all.len()],
             order: Vec::new(),
+            by_role: Default::default(),
         };
         plan.is_wrapper[ROOT] = true;
         for (number, path) in all.iter().enumerate().skip(1) {
@@ -150,6 +159,7 @@ impl<'p> Planner<'p> {
                 is_compound,
             )
         });
+        plan.index_roles();
         self.skip_fillers(&mut plan);
         // A missing end means something, whatever another field with such a name says.
         for role in [Role::Start, Role::End, Role::Time] {
@@ -158,6 +168,7 @@ impl<'p> Planner<'p> {
             }
         }
         plan.order.retain(|path| plan.uses[*path] != Use::Skipped);
+        plan.index_roles();
         plan
     }
 
@@ -205,7 +216,7 @@ impl<'p> Planner<'p> {
             }
             Some(role) => Use::Role(role),
             None if class.is_cas() && path.word == "from" => Use::Role(Role::Expected),
-            None if class.is_cas() && path.word == "to" => Use::Role(Role::Value),
+            None if class.is_any(&["cas", "scan"]) && path.word == "to" => Use::Role(Role::Value),
             None if path.word == "existed"
                 && (self.is_filler(number) || counts.nonzero == 0 && class.reads()) =>
             {

@@ -44,8 +44,15 @@ impl<'r> Record<'r> {
             unused: Vec::new(),
             is_empty_read: false,
         };
+        // In most files, the first record's order of fields is that of all, so that no field has to be searched for.
+        let is_regular = self.cells.iter().zip(1..).all(|(cell, path)| cell.0 == path);
         for &path in &self.plan.order {
-            let mut data = self.cells.iter().filter(|cell| cell.0 == path).map(|cell| cell.1);
+            let cells = if is_regular {
+                self.cells.get(path - 1..path).unwrap_or_default()
+            } else {
+                self.cells
+            };
+            let mut data = cells.iter().filter(|cell| cell.0 == path).map(|cell| cell.1);
             let Some(datum) = data.next() else { continue };
             if data.any(|other| other != datum) && self.plan.uses[path] != Use::Unused {
                 let problem = format!(

@@ -33,7 +33,7 @@ pub(super) struct Source<'t> {
     pub unused: Vec<String>,
     /// The one that is named like an initial value, if it is a number or a string.
     pub initial: Option<(String, Value)>,
-    pub doubt: Option<Doubt>,
+    pub doubts: Vec<Doubt>,
 }
 
 impl<'t> Source<'t> {
@@ -44,7 +44,7 @@ impl<'t> Source<'t> {
             lists: Vec::new(),
             unused: Vec::new(),
             initial: None,
-            doubt: None,
+            doubts: Vec::new(),
         };
         let mut fields = Vec::new();
         if let Some(whole) = source.enclosing_object(options)? {
@@ -109,17 +109,13 @@ impl<'t> Source<'t> {
                     1,
                     format!("the list {} is not used, but may hold operations", quote(&list)),
                 );
-                source
-                    .doubt
-                    .get_or_insert(doubt.or("it does", both).or_ignore(&path));
+                source.doubts.push(doubt.or("it does", both).or_ignore(&path));
             } else if has_word(&path, RELEVANT) && !has_word(&path, "cluster leader members nodes") {
                 let problem = format!(
                     "the field {} is not used, but may describe initial values or missing operations",
                     quote(&path)
                 );
-                source
-                    .doubt
-                    .get_or_insert(Doubt::new(1, problem).or_ignore(&path));
+                source.doubts.push(Doubt::new(1, problem).or_ignore(&path));
             }
             source.unused.push(path);
         }
@@ -165,13 +161,18 @@ impl<'t> Source<'t> {
     ) -> Result<Option<u64>, FormatError> {
         let Some(syntax) = self.syntax else {
             let mut table = Table::open(self.text, paths.options)?;
-            let names = table.names();
+            let (names, mut columns) = (table.names(), Vec::new());
             table.for_each_row(|data, line| {
                 let mut cells = Vec::with_capacity(names.len());
-                for (name, datum) in names.iter().zip(data) {
-                    paths
-                        .add(ROOT, name.as_bytes(), *datum, &mut cells)
-                        .map_err(|error| syntax_error(line, error))?;
+                for name in names.iter().take(data.len()).skip(columns.len()) {
+                    columns.extend(
+                        paths
+                            .number(ROOT, name.as_bytes())
+                            .map_err(|error| syntax_error(line, error))?,
+                    );
+                }
+                for (path, datum) in columns.iter().zip(data) {
+                    paths.add_at(*path, *datum, &mut cells);
                 }
                 take(paths, &cells, line)
             })?;

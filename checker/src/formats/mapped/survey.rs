@@ -5,6 +5,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::names;
 use super::paths::{Cell, Paths, ROOT, Side, datum_at, for_each_entry};
 use super::source::{RELEVANT, Source};
+use super::times::PossibleEnds;
 use crate::formats::FormatError;
 use crate::formats::fields::{Layout, Role};
 use crate::formats::marks::{Meaning, Signal, is_zero, known_function};
@@ -101,7 +102,7 @@ pub(super) struct Classifier {
 
 impl Classifier {
     pub fn new(source: &Source, paths: &mut Paths, are_operations: bool) -> Self {
-        let (mut invoking, mut seen) = (None, 0);
+        let (mut invoking, mut seen, mut ends) = (None, 0, PossibleEnds::default());
         // An error ends the sample. The survey meets a real one again.
         let _ = source.for_each(paths, &mut |paths, cells, line| {
             let invokes = |(path, datum): &&Cell| {
@@ -110,6 +111,7 @@ impl Classifier {
                 path.given.is_none() && !has_data && names::is_invocation(&path.word, *datum)
             };
             invoking = invoking.or(cells.iter().find(invokes).map(|cell| cell.0));
+            ends.add(paths, cells);
             seen += 1;
             if seen < SAMPLE {
                 Ok(())
@@ -117,6 +119,7 @@ impl Classifier {
                 Err(FormatError::new(line, "", ""))
             }
         });
+        ends.apply(paths);
         let (all, options) = (&paths.all, paths.options);
         let mark = options
             .marks
@@ -203,14 +206,22 @@ impl Classifier {
         let candidates = cells.iter().filter_map(|&(number, datum)| {
             let path = &paths.all[number];
             let holds_name = path.has_role(Role::Function) && Some(number) != self.type_path;
+            if !holds_name && path.function.is_none() {
+                return None;
+            }
             let (f, rank) = match datum {
                 Datum::Text(name) | Datum::Escaped(name) if holds_name => {
-                    if !self.functions.contains_key(name) {
-                        let text = spelling(datum);
+                    let (f, is_known) = self.functions.get(name).cloned().unwrap_or_else(|| {
+                        let text = match spelling(datum) {
+                            text if !paths.options.own_operations.is_empty() => text,
+                            text if text.eq_ignore_ascii_case("r") => "read".into(),
+                            text if text.eq_ignore_ascii_case("w") => "write".into(),
+                            text => text,
+                        };
                         let entry = (parse_function(&(*text).into()), known_function(&text).is_some());
-                        self.functions.insert(name.into(), entry);
-                    }
-                    let (f, is_known) = self.functions[name].clone();
+                        self.functions.insert(name.into(), entry.clone());
+                        entry
+                    });
                     if !is_known && names::signal(datum).is_some() {
                         return None;
                     }
@@ -342,6 +353,9 @@ impl Survey {
             let is_http_success = path.has_role(Role::Status) && matches!(datum, Datum::Int(200..=299));
             counts.successes += u64::from(signal == Some(Signal::Ok) || is_http_success);
             counts.alone += u64::from(is_alone(paths, cells, number));
+            if !has_argument || signal.is_none() && !datum.is_nested() {
+                continue;
+            }
             let is_value = || {
                 path.has_role(Role::Value)
                     || paths.options.scoped_role(class.f.as_ref(), &path.text) == Some(Role::Value)
@@ -353,7 +367,7 @@ impl Survey {
                     Ok(())
                 });
             }
-            if has_argument && !words.is_empty() && is_value() {
+            if !words.is_empty() && is_value() {
                 self.written_words
                     .extend(words.into_iter().map(|word| spelling(word).into_owned()));
             }

@@ -1,16 +1,19 @@
 //! Finds when an operation began and ended.
 
+use rustc_hash::FxHashMap;
+
 use super::doubt::Doubt;
 use super::names;
 use super::outcome::Record;
-use super::paths::datum_at;
+use super::paths::{Cell, Paths, datum_at};
+use super::plan::{Plan, Use};
 use super::rows::Translation;
 use super::source::entries;
 use crate::formats::FormatError;
-use crate::formats::fields::Role;
+use crate::formats::fields::{Role, argument, split_words};
 use crate::formats::marks::{Signal, is_zero};
 use crate::formats::scan::Datum;
-use crate::formats::values::{spelling, whole_number};
+use crate::formats::values::{quote, spelling, whole_number};
 
 impl<'r> Record<'r> {
     pub fn first(&self, role: Role) -> Datum<'r> {
@@ -20,6 +23,7 @@ impl<'r> Record<'r> {
 
     /// The end of an operation that has a duration.
     pub fn computed_end(&self) -> Option<String> {
+        self.plan.paths_of(Role::Duration).next()?;
         end_after(self.first(Role::Start), self.first(Role::Duration))
     }
 
@@ -106,8 +110,120 @@ impl ZeroEnds {
     }
 }
 
+/// `ret` may be the time or the value of a return. For each field without a role: whether it is never before the start.
+#[derive(Default)]
+pub(super) struct PossibleEnds(FxHashMap<usize, bool>);
+
+impl PossibleEnds {
+    pub fn add(&mut self, paths: &Paths, cells: &[Cell]) {
+        let Some(&(_, start)) = cells.iter().find(|cell| paths.all[cell.0].has_role(Role::Start)) else {
+            return;
+        };
+        let is_value = |datum| {
+            cells
+                .iter()
+                .any(|cell| cell.1 == datum && paths.all[cell.0].has_role(Role::Value))
+        };
+        let number = |datum| spelling(time(datum)).parse::<f64>().ok();
+        for &(path, datum) in cells.iter().filter(|cell| !real_end(start, cell.1).is_nil()) {
+            *self.0.entry(path).or_insert(true) &= !is_value(datum)
+                && number(start)
+                    .zip(number(datum))
+                    .is_some_and(|(start, end)| start <= end);
+        }
+    }
+
+    /// Makes `ret` the end, if no other field can be.
+    pub fn apply(mut self, paths: &mut Paths) {
+        self.0
+            .retain(|path, fits| *fits && paths.all[*path].given.or(paths.all[*path].role).is_none());
+        let has_end = paths.options.maps(Role::End)
+            || paths
+                .all
+                .iter()
+                .any(|path| path.has_role(Role::End) || path.has_role(Role::Duration));
+        if let ([path], false) = (&Vec::from_iter(self.0.into_keys())[..], has_end)
+            && paths.all[*path].word == "ret"
+        {
+            paths.all[*path].role = Some(Role::End);
+        }
+    }
+}
+
+/// Unused fields such as `call_index` and `return_index`, which may order operations that a coarse clock does not.
+pub(super) struct Counters {
+    paths: [usize; 2],
+    /// By time: the highest counter of a start, with its line, and the lowest of an end.
+    starts: FxHashMap<String, (i128, u64)>,
+    ends: FxHashMap<String, i128>,
+}
+
+impl Counters {
+    pub fn find(paths: &Paths, plans: &[Plan]) -> Option<Self> {
+        let find = |role| {
+            (1..paths.all.len()).find(|path| {
+                let is_named =
+                    |word: &String| Role::named(if word == "ret" { "return" } else { word }) == Some(role);
+                plans.iter().all(|plan| plan.uses[*path] == Use::Unused)
+                    && split_words(&paths.all[*path].name).iter().any(is_named)
+            })
+        };
+        Some(Counters {
+            paths: [find(Role::Start)?, find(Role::End)?],
+            starts: FxHashMap::default(),
+            ends: FxHashMap::default(),
+        })
+    }
+
+    pub fn add(&mut self, record: &Record) {
+        let [first, last] = self.paths.map(|path| whole_number(datum_at(record.cells, path)));
+        if let Some(first) = first {
+            let highest = self
+                .starts
+                .entry(spelling(record.first(Role::Start)).into_owned())
+                .or_default();
+            *highest = (first, record.line).max(*highest);
+        }
+        if let Some(last) = last.filter(|_| !record.end().is_nil()) {
+            let lowest = self
+                .ends
+                .entry(spelling(record.end()).into_owned())
+                .or_insert(last);
+            *lowest = last.min(*lowest);
+        }
+    }
+
+    pub fn doubt(self, paths: &Paths) -> Option<Doubt> {
+        let ties = self
+            .starts
+            .iter()
+            .filter(|(time, (first, _))| self.ends.get(*time).is_some_and(|last| last < first));
+        let [start, end] = self.paths.map(|path| &paths.all[path].text);
+        let problem = format!(
+            "this operation began at the time at which another ended, and the unused fields {} and {} may order them",
+            quote(start),
+            quote(end)
+        );
+        let fields = format!("--field start={} --field end={}", argument(start), argument(end));
+        Some(
+            Doubt::new(ties.map(|(_, (_, line))| *line).min()?, problem)
+                .or("they count the events of all clients", fields)
+                .or_ignore(start),
+        )
+    }
+}
+
 /// A time, which may be an object with seconds and nanoseconds, as serde writes it.
+#[inline]
 pub(super) fn time(datum: Datum) -> Datum {
+    if datum.is_nested() {
+        time_of_object(datum)
+    } else {
+        datum
+    }
+}
+
+fn time_of_object(datum: Datum) -> Datum {
     let parts = entries(datum);
     let part = |prefix| whole_number(parts.iter().find(|(name, _)| name.starts_with(prefix))?.1);
     let total = || {

@@ -1,5 +1,7 @@
 //! Finds the values whose meaning remains ambiguous once the whole history is known.
 
+use std::cell::LazyCell;
+
 use rustc_hash::FxHashSet;
 
 use super::doubt::Doubt;
@@ -16,18 +18,30 @@ use crate::formats::values::{entries, quote, to_text};
 use crate::history::access::{first_acknowledgements, read_value};
 use crate::history::{Function, Operation, Outcome, Value};
 
+/// Whether a result is a value whatever the rest of the file says, as a number or `v17` is.
+fn is_plain(value: &Value, states_absence: bool) -> bool {
+    match value {
+        Value::Int(number) => states_absence || !matches!(number, 0 | -1),
+        Value::Text(text) => {
+            let is_word =
+                |part: &[u8]| part.iter().all(u8::is_ascii_alphabetic) || part == b"404" && !states_absence;
+            text.bytes().any(|byte| byte.is_ascii_digit())
+                && !text.bytes().any(|byte| byte == b':')
+                && !text.as_bytes().windows(3).any(is_word)
+        }
+        _ => false,
+    }
+}
+
 /// The first read whose result may be the recorder's way to say "not found" or "failed".
 pub(super) fn unclear_result(raw: &RawHistory, file: &Conventions, states_absence: bool) -> Option<Doubt> {
     let operations = &raw.sequenced.history.operations;
-    let values = FxHashSet::from_iter(operations.iter().filter_map(written));
-    let has_documents = values.iter().any(|value| matches!(value, Value::List(_)));
-    let has_appends = operations.iter().any(|one| one.f == Function::Append);
-    let deleted = FxHashSet::from_iter(
-        operations
-            .iter()
-            .filter(|one| one.f == Function::Delete)
-            .map(|one| &one.key),
-    );
+    // Few results are suspicious, and most files need none of these passes.
+    let values = LazyCell::new(|| FxHashSet::from_iter(operations.iter().filter_map(written)));
+    let has_documents = LazyCell::new(|| values.iter().any(|value| matches!(value, Value::List(_))));
+    let has_appends = LazyCell::new(|| operations.iter().any(|one| one.f == Function::Append));
+    let deletes = operations.iter().filter(|one| one.f == Function::Delete);
+    let deleted = LazyCell::new(|| FxHashSet::from_iter(deletes.map(|one| &one.key)));
     let may_be_outcome = |text: &str| {
         names::suggests_failure(text)
             || text
@@ -35,24 +49,25 @@ pub(super) fn unclear_result(raw: &RawHistory, file: &Conventions, states_absenc
                 .is_some_and(|(tag, _)| names::signal(Datum::Text(tag.as_bytes())).is_some())
             || file.has_outcome_words && !text.contains(|c: char| c.is_ascii_digit())
     };
-    let filled_at = first_acknowledgements(operations.iter().filter(|one| written(one).is_some()));
+    let filled_at =
+        LazyCell::new(|| first_acknowledgements(operations.iter().filter(|one| written(one).is_some())));
     operations.iter().find_map(|read| {
-        let value = read_value(read).filter(|value| !is_empty(value))?;
-        let is_unwritten = !values.contains(value) && !is(value, "");
+        let value = read_value(read).filter(|value| !is_empty(value) && !is_plain(value, states_absence))?;
+        let is_unwritten = || !is(value, "") && !values.contains(value);
         let may_be_initial =
             file.lacks_initial && filled_at.get(&read.key).is_none_or(|at| read.invoked.index < *at);
         let may_be_absent = !states_absence && (may_be_initial || deleted.contains(&read.key));
         let is_unclear = match value {
             Value::Int(0 | -1) | Value::Bool(false) => may_be_absent,
-            Value::Text(text) if is_unwritten && !has_appends && may_be_outcome(text) => true,
+            Value::Text(text) if may_be_outcome(text) && is_unwritten() && !*has_appends => true,
             Value::Text(text) => {
                 may_be_absent
                     && (text.is_empty()
-                        || is_unwritten
+                        || is_unwritten()
                             && (names::suggests_absence(text) || !text.contains(char::is_alphanumeric)))
             }
             Value::List(_) => {
-                !has_documents
+                !*has_documents
                     && !values.is_empty()
                     && read.key.is_some()
                     && !entries(value).any(|(name, _)| name == "value")
@@ -87,13 +102,13 @@ pub(super) fn unclear_result(raw: &RawHistory, file: &Conventions, states_absenc
     })
 }
 
-/// A recorder that omits false flags shows no `swapped` at all until a comparison succeeds.
+/// A recorder that omits false flags shows no `swapped` at all until a comparison succeeds. Also returns whether the file omits other flags.
 pub(super) fn omitted_mismatch(
     raw: &RawHistory,
     paths: &Paths,
     survey: &Survey,
     plans: &[Plan],
-) -> Option<Doubt> {
+) -> Option<(Doubt, bool)> {
     let at = survey.position(Some(&Function::Cas), false)?;
     let (class, operations) = (&survey.classes[at], &raw.sequenced.history.operations);
     let omits_false = |path: usize| {
@@ -116,7 +131,8 @@ pub(super) fn omitted_mismatch(
             .marks
             .iter()
             .any(|mark| mark.meaning == Meaning::Outcome(Signal::Mismatch));
-    if is_stated || is_marked || !(1..paths.all.len()).any(omits_false) {
+    let omits_false = (1..paths.all.len()).any(omits_false);
+    if is_stated || is_marked || !omits_false && plans[at].paths_of(Role::Status).next().is_some() {
         return None;
     }
     let read = FxHashSet::from_iter(
@@ -140,10 +156,11 @@ pub(super) fn omitted_mismatch(
             || written(one).is_some_and(|new| read.contains(&(&one.key, new)))
     };
     (!swaps.any(shows_outcome)).then(|| {
-        let problem = "the file omits false flags, and no compare-and-set has a flag such as \"swapped\"";
-        Doubt::new(raw.sequenced.invocation_line(first.id), problem.to_owned())
+        let problem = "no compare-and-set has a flag such as \"swapped\", and the file may omit false flags";
+        let doubt = Doubt::new(raw.sequenced.invocation_line(first.id), problem.to_owned())
             .or_mark("all comparisons failed", "mismatch", "swapped", "false")
-            .or_mark("they succeeded", "cas.ok", &path.text, "*")
+            .or_mark("they succeeded", "cas.ok", &path.text, "*");
+        (doubt, omits_false)
     })
 }
 

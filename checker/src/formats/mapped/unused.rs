@@ -91,6 +91,9 @@ impl<'s> UnusedFields<'s> {
         }
         (class.successes, class.line) = (class.successes + 1, line);
         class.has_empty_read |= record.is_empty_read;
+        if record.unused.is_empty() && record.evidence.marked.is_empty() {
+            return;
+        }
         for path in BTreeSet::from_iter(&record.evidence.marked) {
             class.fields.entry(*path).or_default().marked += 1;
         }
@@ -127,15 +130,17 @@ impl<'s> UnusedFields<'s> {
         }
     }
 
-    /// The first field that could change the verdict.
-    pub fn doubt(&self, paths: &Paths, history: &History) -> Option<Doubt> {
+    /// The first field that could change the verdict. `if_valid` leaves out those that could only excuse a violation.
+    pub fn doubt(&self, paths: &Paths, history: &History, if_valid: bool) -> Option<Doubt> {
         let all = BTreeSet::from_iter(self.classes.iter().flat_map(|class| class.fields.keys().copied()));
         let pairs = || {
             all.iter()
                 .flat_map(|path| (0..self.classes.len()).map(move |class| (class, *path)))
         };
         let data = pairs().find_map(|(class, path)| self.lost_data(paths, class, path));
-        data.or_else(|| pairs().find_map(|(class, path)| self.lost_outcome(paths, history, class, path)))
+        data.or_else(|| {
+            pairs().find_map(|(class, path)| self.lost_outcome(paths, history, class, path, if_valid))
+        })
     }
 
     /// The results of updates that no model checks, such as `output of delete`.
@@ -207,7 +212,7 @@ impl<'s> UnusedFields<'s> {
             && (path.side == Side::Request || names::has_word(&path.name, "expect expected if"));
         if is_condition && class.writes() && counts.nonzero > 0 && path.marks.is_empty() {
             let problem = format!(
-                "the field {} may make this {f} conditional on a version, which no model checks",
+                "the field {} may make this {f} conditional on a version, which only your own model can check (--model FILE.toml)",
                 quote(&path.text)
             );
             return Some(Doubt::new(line, problem).or_ignore(&path.text));
@@ -235,7 +240,14 @@ impl<'s> UnusedFields<'s> {
         )
     }
 
-    fn lost_outcome(&self, paths: &Paths, history: &History, at: usize, number: usize) -> Option<Doubt> {
+    fn lost_outcome(
+        &self,
+        paths: &Paths,
+        history: &History,
+        at: usize,
+        number: usize,
+        if_valid: bool,
+    ) -> Option<Doubt> {
         let (class, seen, path) = (&self.survey.classes[at], &self.classes[at], &paths.all[number]);
         let (f, empty) = (
             class.f.as_ref().filter(|_| !class.is_invocation)?,
@@ -269,8 +281,18 @@ impl<'s> UnusedFields<'s> {
             self.samples(number)
                 .any(|other| other.beside_result.contains(value))
         };
+        // Beside a status, a flag reports no failure if reads return values with both of its own.
+        let is_neutral_flag = || {
+            sample.present == seen.successes
+                && self.samples(number).any(|one| one.beside_result.len() == 2)
+                && Hint::of(&path.name) == Hint::None
+                && !names::suggests_failure(&path.name)
+                && self.plans[at]
+                    .paths_of(Role::Status)
+                    .any(|status| class.counts[status].successes > 0)
+        };
         let is_circumstance = !is_output
-            && !is_flag
+            && (!is_flag || if_valid && is_neutral_flag())
             && Hint::of(&path.name) != Hint::Value
             && (self.is_identifier(number) && !names::is_code(&path.name)
                 || sample.present == seen.successes && sample.values.keys().all(is_beside_result));
@@ -302,7 +324,7 @@ impl<'s> UnusedFields<'s> {
                 return None;
             }
             let problem = format!(
-                "the field {} holds a result of this {f}, which is not checked",
+                "the field {} holds a result of this {f}, which only your own model can check (--model FILE.toml)",
                 quote(&path.text)
             );
             return Some(self.with_uses(Doubt::new(rarest?.1, problem), f, at, number, &path.text));

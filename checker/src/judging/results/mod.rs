@@ -5,6 +5,8 @@
 //! | `false` | `cas`, `acquire` | refused | |
 //! | `false` | another update | refused | an acknowledgement |
 //! | 0 | `cas`, `release`, `acquire` | refused | a status code, a value or a token |
+//! | 0, where all are 0 or 1 | `enqueue`, `push` | refused | a status code |
+//! | another integer | `cas` | a revision | the value that it found |
 //! | 0, null, -1 | other updates, `acquire` | an acknowledgement | refused |
 //! | an integer, also in a string | `acquire` | a fencing token | a status code, or the holder |
 //! | a boolean, 0 or 1 | `delete` | whether the key existed | an acknowledgement |
@@ -112,6 +114,10 @@ fn has_observed_sum(operation: &Operation) -> bool {
         && matches!(operation.completion.observed, Some(Value::Int(_)))
 }
 
+fn is_enqueue(operation: &Operation) -> bool {
+    matches!(operation.f.name(), "enqueue" | "push") && is_ok(operation)
+}
+
 fn is_grant(operation: &Operation) -> bool {
     operation.f.name() == ACQUIRE && is_ok(operation)
 }
@@ -172,6 +178,10 @@ impl<'h> Interpreted<'h> {
                 _ => _ = written.insert(&operation.argument),
             }
         }
+        let mut enqueues = operations.iter().filter(|one| is_enqueue(one));
+        let has_flags = self.is_requested()
+            && enqueues.clone().any(has_result)
+            && enqueues.all(|one| matches!(one.completion.value, Value::Int(0 | 1)));
         // The reader of whole operations has already turned these refusals into failures.
         let is_refusal = |position: &usize| {
             let Operation { f, completion, .. } = &operations[*position];
@@ -193,6 +203,7 @@ impl<'h> Interpreted<'h> {
                     continue;
                 }
                 ACQUIRE if *result == Value::Nil => (false, varies() && !released.contains(&operation.id)),
+                "enqueue" | "push" if has_flags => (is_zero && varies(), false),
                 _ if !has_result(operation) => continue,
                 ACQUIRE => (
                     is_false(result) || is_zero && !released.contains(&operation.id),
@@ -246,6 +257,36 @@ impl<'h> Interpreted<'h> {
         compared
     }
 
+    /// The history in which each compare-and-set returned the value that it found, if one seems to.
+    fn with_found_values(&self) -> Option<History> {
+        let is_swap = |one: &Operation| {
+            one.f == Function::Cas && has_result(one) && !matches!(one.completion.value, Value::Bool(_))
+        };
+        self.recorded
+            .operations
+            .iter()
+            .find(|one| is_swap(one) && !matches!(one.completion.value, Value::Int(0 | 1)))?;
+        let mut history = self.history.clone().into_owned();
+        for (one, copy) in self
+            .recorded
+            .operations
+            .iter()
+            .zip(&mut history.operations)
+            .filter(|(one, _)| is_swap(one))
+        {
+            let (found, end) = (&one.completion.value, &mut copy.completion);
+            end.clone_from(&one.completion);
+            if elements_of(&one.argument).first() != Some(found) {
+                (end.outcome, end.observed, end.error) = (
+                    Outcome::Fail,
+                    Some(found.clone()),
+                    Some(PRECONDITION_FAILED.into()),
+                );
+            }
+        }
+        Some(history)
+    }
+
     /// Completes `finding`, which `check` returned for [`Self::history`].
     pub fn weigh(&self, finding: Classified, check: &dyn Fn(&History) -> Classified) -> Classified {
         self.weigh_with(finding, check, None)
@@ -260,6 +301,7 @@ impl<'h> Interpreted<'h> {
     ) -> Classified {
         match (finding.verdict, self.choice, checked) {
             (Verdict::Invalid, None, _) => self.look_for_excuse(finding, check),
+            (Verdict::Invalid, Some(Results::Use), _) => self.try_unusual_meanings(finding, check),
             (Verdict::Valid, None | Some(Results::Use), checked) => {
                 self.check_results(finding, check, checked)
             }
@@ -290,6 +332,37 @@ impl<'h> Interpreted<'h> {
         };
         let reason = format!("the history is {without} without the results of updates. {detail}: {sentence}");
         mark_unknown(plain.finding, &reason).into()
+    }
+
+    /// `--results use` does not say what an enqueue's 0 or a compare-and-set's number is.
+    fn try_unusual_meanings(
+        &self,
+        finding: Classified,
+        check: &dyn Fn(&History) -> Classified,
+    ) -> Classified {
+        let is_refused_by_zero = |(recorded, one): (&Operation, &Operation)| {
+            is_enqueue(recorded) && !is_ok(one) && one.completion.value == Value::Int(0)
+        };
+        let explains = |history: &History| check(history).verdict != Verdict::Invalid;
+        let reason = if self.with_found_values().is_some_and(|history| explains(&history)) {
+            "a compare-and-set may return the value that it found, which needs your own model. If they all succeeded, pass --results ignore"
+        } else if self
+            .recorded
+            .operations
+            .iter()
+            .zip(&self.history.operations)
+            .any(is_refused_by_zero)
+            && explains(self.recorded)
+        {
+            "an enqueue that returned 0 may have succeeded; then pass --results ignore. If it was refused, mark it as failed"
+        } else {
+            return finding;
+        };
+        let reason = format!(
+            "{reason} for this violation: {}",
+            finding.sentence.trim_end_matches('.')
+        );
+        mark_unknown(finding.finding, &reason).into()
     }
 
     fn look_for_excuse(&self, finding: Classified, check: &dyn Fn(&History) -> Classified) -> Classified {

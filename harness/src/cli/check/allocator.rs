@@ -10,6 +10,9 @@ use nix::libc;
 use perjury_checker::{Finding, Verdict};
 use perjury_runner::exit;
 
+/// From this size, an allocation of `check` uses huge pages.
+const LARGE_BYTES: usize = 4 << 20;
+
 /// What to print. It is prepared in advance, since there is no memory for that afterwards.
 static MESSAGE: OnceLock<String> = OnceLock::new();
 static HAS_VIOLATION: AtomicBool = AtomicBool::new(false);
@@ -28,7 +31,20 @@ pub(super) fn note_exit_code(code: u8) {
 }
 
 #[inline]
-fn checked(pointer: *mut u8) -> *mut u8 {
+fn checked(pointer: *mut u8, size: usize) -> *mut u8 {
+    // Page faults would take a fifth of the time for a long history.
+    #[cfg(target_os = "linux")]
+    if size >= LARGE_BYTES && !pointer.is_null() && MESSAGE.get().is_some() {
+        let offset = pointer.addr() % 4096;
+        // SAFETY: this advice changes no contents, and may fail.
+        unsafe {
+            libc::madvise(
+                pointer.wrapping_sub(offset).cast(),
+                size + offset,
+                libc::MADV_HUGEPAGE,
+            )
+        };
+    }
     if pointer.is_null()
         && let Some(message) = MESSAGE.get()
     {
@@ -54,17 +70,17 @@ pub struct Allocator;
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        checked(unsafe { System.alloc(layout) })
+        checked(unsafe { System.alloc(layout) }, layout.size())
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        checked(unsafe { System.alloc_zeroed(layout) })
+        checked(unsafe { System.alloc_zeroed(layout) }, layout.size())
     }
 
     #[inline]
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        checked(unsafe { System.realloc(pointer, layout, size) })
+        checked(unsafe { System.realloc(pointer, layout, size) }, size)
     }
 
     #[inline]

@@ -7,23 +7,32 @@ use clap::{Args, ValueEnum};
 use perjury_checker::formats::Keys;
 use perjury_checker::judging::results::Results;
 use perjury_checker::models::NilRead;
+use perjury_checker::quorum::Promise;
+use perjury_workloads::{Guarantee, Property};
 
 use super::mapping::MappingArgs;
 use super::memory;
 use super::transactions::TransactionCheck;
+use crate::cli::CommandError;
 use crate::cli::parse::duration;
 
 /// The options of `check`.
 #[derive(Clone, Debug, Args)]
 pub struct CheckArgs {
-    /// Histories or runs to check. Each is a history file, the directory or archive of a Perjury or Jepsen run, a run ID,
-    /// `latest`, or `-` for standard input. The exit code is that of the worst verdict.
+    /// Histories or runs to check. Each is a history file, a directory with one file per client, the directory or archive of a
+    /// Perjury or Jepsen run, a run ID, `latest`, or `-` for standard input. The exit code is that of the worst verdict.
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
+    /// Check the files as one history. Their times have to come from one clock.
+    #[arg(long)]
+    pub merge: bool,
     /// Model to check against. See `perjury list models`, or pass your own as FILE.toml or FILE.toml:NAME. Default: inferred
     /// from a file's operations; a stored run is checked against its system's guarantees.
     #[arg(long, short, env = "PERJURY_MODEL")]
     pub model: Option<String>,
+    /// Consistency model to check. One of linearizable, sequential, regular, eventual, mutex, fencing, or an isolation level.
+    #[arg(long, value_name = "GUARANTEE")]
+    pub expect: Option<Guarantee>,
     #[command(flatten)]
     pub transactions: TransactionCheck,
     /// Input format. Detected by default. See `perjury list formats`.
@@ -72,6 +81,40 @@ pub struct CheckArgs {
     pub witness: bool,
     #[command(flatten)]
     pub output: crate::cli::runs::OutputArgs,
+}
+
+impl CheckArgs {
+    /// Turns `--expect` into the option that it stands for, if there is one.
+    pub fn resolve_expectation(&mut self) -> Result<(), CommandError> {
+        let (option, given, value) = match self.expect {
+            None | Some(Guarantee::Registers(_)) => return Ok(()),
+            Some(Guarantee::Isolation(level)) => {
+                ("--isolation", &mut self.transactions.isolation, level.name())
+            }
+            Some(Guarantee::Property(Property::Mutex)) => ("--model", &mut self.model, "lock"),
+            Some(Guarantee::Property(Property::Fencing)) => ("--model", &mut self.model, "fencing"),
+            Some(other) => {
+                return Err(CommandError::Usage(format!(
+                    "--expect {other} applies only to a test\nhint: for a recorded queue, pass --model fifo-queue, unordered-queue or total-queue"
+                )));
+            }
+        };
+        self.expect = None;
+        match given.replace(value.to_owned()) {
+            Some(other) if other != value => Err(CommandError::Usage(format!(
+                "--expect contradicts {option} {other}"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// The consistency model that `--expect` names for single keys.
+    pub fn expected(&self) -> Promise {
+        match self.expect {
+            Some(Guarantee::Registers(promise)) => promise,
+            _ => Promise::Linearizable,
+        }
+    }
 }
 
 /// The meaning of a read of nil.

@@ -28,6 +28,7 @@ impl CheckSettings<'_> {
         notes: Notes,
     ) -> Result<FileResult, CheckError> {
         let is_implied = |option: &str| match option {
+            "--expect" => self.args.expected() == perjury_checker::quorum::Promise::Linearizable,
             "--results" => self.args.results == Some(ResultsArg::Use),
             "--nil-read" => self.args.nil_read == Some(NilReadArg::Absent),
             _ => false,
@@ -48,7 +49,7 @@ impl CheckSettings<'_> {
         }
         let scope = scope_of(path);
         let mut truncation = None;
-        if scope == Scope::Directory {
+        if path.is_dir() {
             for file in watch_files(path)? {
                 let name = printable(file.strip_prefix(path).unwrap_or(&file));
                 let read = source::read(&[&file], &self.memory, |input| report.read_watches(&name, input));
@@ -87,8 +88,16 @@ impl CheckSettings<'_> {
 }
 
 fn scope_of(path: &Path) -> Scope {
-    if path.is_dir() {
-        Scope::Directory
+    if let Ok(entries) = path.read_dir() {
+        let names = entries.flatten().map(|entry| entry.file_name());
+        let mut numbers = Vec::from_iter(
+            names.filter_map(|name| name.to_str()?.strip_prefix("client-")?.parse::<u64>().ok()),
+        );
+        numbers.sort_unstable();
+        match numbers.windows(2).any(|pair| pair[1] - pair[0] > 1) {
+            true => Scope::PartialDirectory,
+            false => Scope::Directory,
+        }
     } else if source::is_of_etcd_client(path) {
         Scope::Client
     } else {

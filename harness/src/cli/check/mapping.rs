@@ -2,22 +2,27 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{Args, Parser};
 use perjury_checker::formats::{FileFormat, FormatError, OwnOperation, ReadContext, ReadOptions};
 use perjury_checker::words::abridge;
 use serde::Deserialize;
 
+use super::args::{CheckArgs, KeysArg, NilReadArg, ResultsArg};
 use super::printable;
+use super::questionnaire::{caveat, comment, position};
 use crate::cli::CommandError;
 
 #[derive(Clone, Debug, Args)]
 pub struct MappingArgs {
     #[command(flatten)]
     given: Mapping,
-    /// Read a saved mapping. It is a TOML file with the lists records, field, mark and ignore-field.
+    /// The contents of the file of `--mapping`.
+    #[arg(skip)]
+    saved: Mapping,
+    /// Read a saved mapping. It is a TOML file with the lists records, field, mark, ignore-field and options.
     #[arg(long, value_name = "FILE")]
     mapping: Option<PathBuf>,
-    /// Write the mapping to this file. It has the options that were given and the fields that were inferred.
+    /// Write the mapping to this file. It has the options that were given, the fields that were inferred, and any open questions.
     #[arg(long, value_name = "FILE")]
     pub save_mapping: Option<PathBuf>,
 }
@@ -40,6 +45,94 @@ pub struct Mapping {
     /// Path of the list of records inside an object. For example run.ops or clients.*.ops. Can be repeated.
     #[arg(long, value_name = "PATH")]
     records: Vec<String>,
+    /// The answers to questions, each as on a command line.
+    #[arg(skip)]
+    options: Vec<String>,
+}
+
+/// An entry of `options`.
+#[derive(Parser)]
+#[command(no_binary_name = true, disable_help_flag = true)]
+struct Answer {
+    #[command(flatten)]
+    mapping: Mapping,
+    #[arg(long)]
+    model: Option<String>,
+    #[arg(long, allow_negative_numbers = true)]
+    initial: Option<String>,
+    #[arg(long)]
+    nil_read: Option<NilReadArg>,
+    #[arg(long)]
+    results: Option<ResultsArg>,
+    #[arg(long)]
+    keys: Option<KeysArg>,
+}
+
+impl Answer {
+    fn parse(line: &str) -> Result<Self, String> {
+        let words =
+            shlex::split(line).ok_or_else(|| format!("options {line}: a quotation mark is not closed"))?;
+        let answer = Self::try_parse_from(words).map_err(|error| {
+            let text = error.to_string();
+            format!(
+                "options {line}: {}",
+                text.lines()
+                    .next()
+                    .unwrap_or_default()
+                    .trim_start_matches("error: ")
+            )
+        })?;
+        match answer.initial.as_deref() {
+            Some("VALUE") => Err(format!("options {line}: replace VALUE")),
+            _ => Ok(answer),
+        }
+    }
+}
+
+fn invalid(path: &Path, why: &str) -> CommandError {
+    CommandError::Usage(format!("{}: {}", printable(path), abridge(why)))
+}
+
+/// Reads the file of `--mapping`, and adds its answers that the command line does not override.
+pub fn read_saved(args: &mut CheckArgs) -> Result<(), CommandError> {
+    let Some(path) = &args.mapping.mapping else {
+        return Ok(());
+    };
+    let text = std::fs::read_to_string(path).map_err(|error| invalid(path, &error.to_string()))?;
+    args.mapping.saved = toml::from_str(&text).map_err(|error| {
+        let before = error
+            .span()
+            .and_then(|span| text.get(..span.start))
+            .unwrap_or_default();
+        invalid(
+            path,
+            &format!("line {}: {}", before.matches('\n').count() + 1, error.message()),
+        )
+    })?;
+    let lines = &args.mapping.saved.options;
+    let answers: Vec<_> = lines
+        .iter()
+        .map(|line| Answer::parse(line))
+        .collect::<Result<_, _>>()
+        .map_err(|why| invalid(path, &why))?;
+    let conflict = |option| invalid(path, &format!("options has two different values for {option}"));
+    fill(&mut args.model, answers.iter().map(|one| &one.model)).ok_or_else(|| conflict("--model"))?;
+    fill(&mut args.initial, answers.iter().map(|one| &one.initial)).ok_or_else(|| conflict("--initial"))?;
+    fill(&mut args.nil_read, answers.iter().map(|one| &one.nil_read))
+        .ok_or_else(|| conflict("--nil-read"))?;
+    fill(&mut args.results, answers.iter().map(|one| &one.results)).ok_or_else(|| conflict("--results"))?;
+    fill(&mut args.keys, answers.iter().map(|one| &one.keys)).ok_or_else(|| conflict("--keys"))
+}
+
+/// Sets an option that was not given. `None` if the answers differ.
+fn fill<'a, T: Clone + PartialEq + 'a>(
+    option: &mut Option<T>,
+    answers: impl Iterator<Item = &'a Option<T>>,
+) -> Option<()> {
+    let mut values = answers.flatten();
+    let first = values.next();
+    *option = option.take().or(first.cloned());
+    values.all(|other| Some(other) == first).then_some(())
 }
 
 impl MappingArgs {
@@ -52,23 +145,9 @@ impl MappingArgs {
         let format = format.map(str::parse::<FileFormat>).transpose();
         let mut options = ReadOptions::new(format.map_err(|error| CommandError::Usage(error.to_string()))?);
         options.own_operations = own_operations;
-        let mut mapping = Mapping::default();
+        let mut mapping = self.saved.clone();
         if let Some(path) = &self.mapping {
-            let invalid =
-                |why: String| CommandError::Usage(format!("{}: {}", printable(path), abridge(&why)));
-            let text = std::fs::read_to_string(path).map_err(|error| invalid(error.to_string()))?;
-            mapping = toml::from_str(&text).map_err(|error| {
-                let before = error
-                    .span()
-                    .and_then(|span| text.get(..span.start))
-                    .unwrap_or_default();
-                invalid(format!(
-                    "line {}: {}",
-                    before.matches('\n').count() + 1,
-                    error.message()
-                ))
-            })?;
-            mapping.apply(&mut options).map_err(invalid)?;
+            mapping.apply(&mut options).map_err(|why| invalid(path, &why))?;
             options.allow_missing_fields();
         }
         self.given
@@ -120,77 +199,95 @@ impl Mapping {
                 .ignore_field(name)
                 .map_err(|why| format!("ignore-field {name}: {why}"))?;
         }
-        Ok(())
+        self.options
+            .iter()
+            .try_for_each(|line| Answer::parse(line)?.mapping.apply(options))
     }
 
-    /// A copy with what the reader has inferred.
-    pub fn completed(&self, context: &ReadContext) -> Mapping {
-        let mut mapping = self.clone();
-        if let Some(draft) = &context.draft {
-            mapping.records.extend_from_slice(&draft.lists);
-            mapping.field.extend_from_slice(&draft.fields);
-        }
-        mapping
-    }
+    /// The mapping with what the reader has inferred. Beside questions that is a comment, since an answer may change it.
+    pub fn to_toml(&self, context: &ReadContext, questions: Option<&str>) -> String {
+        let (mut mapping, mut text, draft) = (
+            self.clone(),
+            String::new(),
+            context.draft.clone().unwrap_or_default(),
+        );
 
-    fn to_toml(&self) -> String {
-        let line = |(name, values): (&str, &[String])| match (name, values) {
-            ("mark", []) => {
-                "mark = []  # such as \"absent:found=false\", \"info:code=504\" or \"read:op=lookup\"\n"
-                    .to_owned()
+        match questions {
+            None => {
+                mapping.records.extend(draft.lists);
+                mapping.field.extend(draft.fields);
             }
-            (_, []) => String::new(),
-            _ => format!("{name} = {}\n", toml::Value::from(values.to_vec())),
-        };
-        self.lists().map(line).concat()
-    }
-
-    pub fn save(&self, path: &Path) -> Result<(), CommandError> {
-        // `--save-mapping *.json` would otherwise replace a history.
-        if path.is_file()
-            && !std::fs::read_to_string(path).is_ok_and(|text| toml::from_str::<Mapping>(&text).is_ok())
+            Some(_) if draft.fields.is_empty() => {}
+            Some(_) => text += &comment(&format!("Inferred so far: {}", draft.fields.join(", "))),
+        }
+        for (name, values) in mapping
+            .lists()
+            .into_iter()
+            .filter(|(_, values)| !values.is_empty())
         {
-            return Err(CommandError::Usage(format!(
-                "--save-mapping: {} exists and is not a mapping",
-                printable(path)
-            )));
+            text += &format!("{name} = {}\n", toml::Value::from(values.to_vec()));
         }
-        std::fs::write(path, self.to_toml())
-            .map_err(|error| CommandError::Usage(format!("{}: {error}", printable(path))))?;
-        say!("mapping: {}", printable(path));
-        Ok(())
+        let answers = String::from_iter(
+            self.options
+                .iter()
+                .map(|line| format!("{},\n", toml::Value::from(&**line))),
+        );
+        text + &format!("options = [\n{answers}{}]\n", questions.unwrap_or_default())
     }
+}
 
-    /// The options that would settle a doubt, how a few records were read, and the mapping.
-    pub fn advice(&self, context: &ReadContext) -> String {
-        let choices = context.choices.iter();
-        let mut lines =
-            Vec::from_iter(choices.map(|(answer, options)| format!("hint: if {answer}, add {options}")));
-        if let Some(draft) = context.draft.as_ref().filter(|draft| !draft.records.is_empty()) {
-            lines.extend(["", "How some records were read:"].map(str::to_owned));
-            lines.extend(draft.records.iter().map(|record| format!("  {record}")));
-            lines.extend(
-                [
-                    "",
-                    "A mapping to start from (--save-mapping FILE writes it, and --mapping FILE reads it):",
-                ]
-                .map(str::to_owned),
-            );
-            lines.extend(self.to_toml().lines().map(|line| format!("  {line}")));
-        }
-        Vec::from_iter(lines.iter().map(|line| abridge(line))).join("\n")
+pub fn save(path: &Path, text: &str) -> Result<(), CommandError> {
+    // `--save-mapping *.json` would otherwise replace a history.
+    if path.is_file()
+        && !std::fs::read_to_string(path).is_ok_and(|text| toml::from_str::<Mapping>(&text).is_ok())
+    {
+        return Err(CommandError::Usage(format!(
+            "--save-mapping: {} exists and is not a mapping",
+            printable(path)
+        )));
     }
+    std::fs::write(path, text).map_err(|error| invalid(path, &error.to_string()))
+}
 
-    /// The error for a file that cannot be read.
-    pub fn rejection(&self, file: &str, error: &FormatError, context: &ReadContext) -> CommandError {
-        let mut headline = format!("{file}:{}: {}", error.line, error.problem);
-        if context.choices.is_empty() {
-            headline += &format!(" ({})", error.mend);
-        }
-        CommandError::Usage(
-            format!("{}\n{}", abridge(&headline), self.advice(context))
-                .trim_end()
-                .to_owned(),
-        )
+/// Writes a mapping that nobody asked for. The history's directory may be read-only, or hold only histories.
+pub fn save_temporarily(text: &str) -> std::io::Result<PathBuf> {
+    let file = tempfile::Builder::new()
+        .prefix("perjury-mapping-")
+        .suffix(".toml")
+        .tempfile()?;
+    std::fs::write(&file, text)?;
+    Ok(file.keep()?.1)
+}
+
+/// The options that would settle the first doubt, and how a few records were read.
+pub fn advice(context: &ReadContext) -> String {
+    let choices = context.choices.iter();
+    let mut lines = Vec::from_iter(
+        choices.map(|(answer, options)| format!("hint: if {answer}{}, add {options}", caveat(options))),
+    );
+    if let Some(draft) = context.draft.as_ref().filter(|draft| !draft.records.is_empty()) {
+        lines.extend(["", "How some records were read:"].map(str::to_owned));
+        lines.extend(
+            draft
+                .records
+                .iter()
+                .map(|(line, record)| format!("  {}: {record}", position(context, *line))),
+        );
     }
+    Vec::from_iter(lines.iter().map(|line| abridge(line))).join("\n")
+}
+
+/// Why a file cannot be read. Without a name, the error is in the joined text of several.
+pub fn rejection(file: &str, error: &FormatError, context: &ReadContext) -> String {
+    let (file, line) = context
+        .parts
+        .locate(error.line)
+        .filter(|_| file.is_empty())
+        .unwrap_or((file, error.line));
+    let hint = context.choices.is_empty().then(|| format!(" ({})", error.mend));
+    abridge(&format!(
+        "{file}:{line}: {}{}",
+        error.problem,
+        hint.unwrap_or_default()
+    ))
 }

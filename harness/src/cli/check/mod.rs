@@ -2,12 +2,14 @@
 
 pub mod allocator;
 pub mod args;
+mod ask;
 mod etcd;
 mod mapping;
 pub mod memory;
 pub mod model;
 mod output;
 mod own_model;
+mod questionnaire;
 mod record;
 pub mod source;
 mod stored;
@@ -22,7 +24,7 @@ use perjury_checker::anomaly::{self, Anomaly, Classified};
 use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, Notes, ReadContext, ReadOptions, Reading};
 use perjury_checker::judging::results::Results;
-use perjury_checker::judging::{self, Question, ReadAs};
+use perjury_checker::judging::{self, Declared, Question, ReadAs};
 use perjury_checker::recorded::abridge_finding;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::words::{abridge, sanitize};
@@ -47,16 +49,20 @@ const UNFINISHED: &str = "The run has not finished, so its coverage and the heal
 
 /// Judges each file and run, prints what it proves, and ends with the worst verdict.
 pub fn check(args: &CheckArgs) -> Outcome {
-    let how = CheckSettings::new(args)?;
-    if args.report.is_some() && args.files.len() > 1 {
+    let mut args = args.clone();
+    mapping::read_saved(&mut args)?;
+    args.resolve_expectation()?;
+    let how = CheckSettings::new(&args)?;
+    let is_single = args.files.len() == 1 || args.merge;
+    if args.report.is_some() && !is_single {
         return Err(CommandError::Usage(
             "--report takes a single history\nhint: use --store DIR to get a report for each history"
                 .to_owned(),
         ));
     }
     allocator::end_as_unknown(args.output.json);
-    if let [file] = &args.files[..] {
-        return how.check(file);
+    if is_single {
+        return how.check(&args.files[0]);
     }
     let mut codes = Vec::new();
     for (place, file) in args.files.iter().enumerate() {
@@ -75,6 +81,9 @@ pub fn check(args: &CheckArgs) -> Outcome {
             }
             code => code?,
         });
+    }
+    if codes.contains(&exit::VIOLATION) && args.files.iter().all(|file| file.is_file()) {
+        say!("hint: each file was checked alone; if they are the clients of one history, add --merge");
     }
     Ok(exit::worst(codes))
 }
@@ -167,25 +176,33 @@ impl<'a> CheckSettings<'a> {
     fn check(&self, file: &Path) -> Outcome {
         let is_out_of_memory = || self.memory.is_spent();
         let mut context = ReadContext {
+            asks_after_check: true,
             lacks_initial: self.args.initial.is_none(),
             initial: self.question.initial.clone(),
             is_out_of_memory: Some(&is_out_of_memory),
             ..ReadContext::default()
         };
-        let checked = self.check_path(file, &mut context);
-        let mapping = self.mapping.completed(&context);
-        if let (Some(path), Ok(_) | Err(CheckError::Format { .. })) =
-            (&self.args.mapping.save_mapping, &checked)
-        {
-            mapping.save(path)?;
-        }
+        context.parts.is_declared = self.args.merge;
+        let mut advice = String::new();
+        let checked = self.find_source(file).and_then(|source| {
+            let checked = self.check_source(file, &source, &mut context);
+            advice = self.ask(&source, &checked, &context)?;
+            checked
+        });
         let mut checked = match checked {
             Ok(checked) => checked,
             Err(CheckError::Format { error, .. }) if context.is_doubt => undecided(
                 Reading::default(),
-                &format!("line {}: {}", error.line, error.problem),
+                &format!(
+                    "{}: {}",
+                    questionnaire::position(&context, error.line),
+                    error.problem
+                ),
             ),
-            Err(CheckError::Format { file, error }) => return Err(mapping.rejection(&file, &error, &context)),
+            Err(CheckError::Format { file, error }) => {
+                let message = format!("{}\n{advice}", mapping::rejection(&file, &error, &context));
+                return Err(CommandError::usage(message.trim_end()));
+            }
             Err(CheckError::Command(error)) => return Err(abridge_error(error)),
             Err(CheckError::Hinted { problem, hint }) => {
                 return Err(CommandError::Usage(format!(
@@ -197,9 +214,7 @@ impl<'a> CheckSettings<'a> {
                 return self.report(file, too_large(&self.memory)).map_err(abridge_error);
             }
         };
-        if checked.is_unchecked {
-            checked.advice = mapping.advice(&context);
-        }
+        checked.advice = advice;
         self.report(file, checked).map_err(abridge_error)
     }
 
@@ -266,26 +281,37 @@ impl<'a> CheckSettings<'a> {
         checked
     }
 
-    fn check_path(&self, file: &Path, context: &mut ReadContext) -> Result<FileResult, CheckError> {
-        if let Some(model) = &self.own_model {
-            return self.check_own(model, file, context);
+    fn find_source(&self, file: &Path) -> Result<HistorySource, CheckError> {
+        if self.args.merge && self.args.files.len() > 1 {
+            return Ok(HistorySource::Parts(self.args.files.clone()));
         }
         let is_plain = self.read_options == ReadOptions::default() && !self.args.in_order;
-        let run = source::messaging_run_of(file).filter(|_| self.model.is_none());
-        let source = match run.or_else(|| source::recorded_run_of(file).filter(|_| is_plain)) {
-            Some(run) => HistorySource::Run(run),
-            None => HistorySource::at_path(file)?,
-        };
-        let files = match source {
-            HistorySource::Run(run) => return self.check_run(run),
-            HistorySource::Files(files) => files,
-        };
-        if let [file] = &files[..]
+        let run = source::messaging_run_of(file).filter(|_| self.args.model.is_none());
+        match run.or_else(|| source::recorded_run_of(file).filter(|_| is_plain)) {
+            Some(run) => Ok(HistorySource::Run(run)),
+            None => HistorySource::at_path(file),
+        }
+    }
+
+    fn check_source(
+        &self,
+        file: &Path,
+        source: &HistorySource,
+        context: &mut ReadContext,
+    ) -> Result<FileResult, CheckError> {
+        if let Some(model) = &self.own_model {
+            return self.check_own(model, source, context);
+        }
+        if let HistorySource::Run(run) = source {
+            return self.check_run(run.clone());
+        }
+        if let HistorySource::Files(files) = source
+            && let [file] = &files[..]
             && let Some(checked) = self.check_streaming(file)?
         {
             return Ok(checked);
         }
-        let (mut reading, mut notes) = source::read_files(&files, &self.read_options, context, &self.memory)?;
+        let (mut reading, mut notes) = source.read(&self.read_options, context, &self.memory)?;
         if let Some(result) = truncation(&reading) {
             context.draft = None;
             return Ok(result);
@@ -296,7 +322,7 @@ impl<'a> CheckSettings<'a> {
         if let Some(in_order) = reading.in_order.take_if(|_| self.args.in_order) {
             reading = *in_order;
         }
-        self.check_file(reading, notes)
+        self.doubt_violation(self.check_file(reading, notes)?, context)
     }
 
     /// The header of a history that a run wrote, unless an option asks for another check.
@@ -307,7 +333,7 @@ impl<'a> CheckSettings<'a> {
 
     fn check_file(&self, reading: Reading, notes: Notes) -> Result<FileResult, CheckError> {
         let Some(header) = self.header(&notes) else {
-            let checked = doubt_unused_fields(self.check_reading(reading)?, &notes);
+            let checked = ask::doubt_unused_fields(self.check_reading(reading)?, &notes);
             return Ok(FileResult { notes, ..checked });
         };
         let began = Instant::now();
@@ -379,6 +405,7 @@ impl<'a> CheckSettings<'a> {
             Ok(model) => model,
             Err(why) => return Ok(undecided(reading, &why.to_string())),
         };
+        model::reject_impossible_expectation(model, &reading.history, self.args)?;
         model.reject_unused_options(self.args)?;
         model::reject_impossible_keys(&reading, self.args)?;
         if !reading.history.has_real_time() && model != Model::Transactions(TransactionModel::RwRegister) {
@@ -403,7 +430,11 @@ impl<'a> CheckSettings<'a> {
                 self.file_result(model, finding, reading, began)
             }
             Model::Object(_) => {
-                match judging::classify(&reading, &self.question, self.results(), &self.build_options()) {
+                let declared = Declared {
+                    results: self.results(),
+                    expected: self.args.expected(),
+                };
+                match judging::classify(&reading, &self.question, declared, &self.build_options()) {
                     Ok((finding, read_as)) => FileResult {
                         read_as,
                         ..self.file_result(model, finding, reading, began)
@@ -444,8 +475,10 @@ impl<'a> CheckSettings<'a> {
     fn check_run(&self, run: RunFolder) -> Result<FileResult, CheckError> {
         let record = run.read_test().map_err(CommandError::from)?;
         let has_history = generals::find_protocol(&record.system).is_none();
-        let is_as_promised =
-            !record.is_recorded() && self.model.is_none() && self.args.transactions.isolation.is_none();
+        let is_as_promised = !record.is_recorded()
+            && self.model.is_none()
+            && self.args.transactions.isolation.is_none()
+            && self.args.expect.is_none();
         self.reject_options_of_files(&record, is_as_promised, has_history)?;
         let (mut reading, notes) = match has_history {
             true => source::read_run(&run, &self.memory)?,
@@ -614,21 +647,6 @@ fn parse_value(text: &str) -> Result<Value, CommandError> {
             "--initial {text}: invalid JSON: {error}"
         ))),
         Err(_) => Ok(Value::from(text)),
-    }
-}
-
-/// A field that was not used may be a scan's limit or direction.
-fn doubt_unused_fields(checked: FileResult, notes: &Notes) -> FileResult {
-    let is_accused =
-        checked.read_as.model == Some(WorkloadModel::Scan.name()) && !checked.anomalies.is_empty();
-    match notes.unused_fields.join(", ") {
-        fields if is_accused && !fields.is_empty() => undecided(
-            checked.reading,
-            &format!(
-                "the history is invalid unless an unused field ({fields}) limits its scans; pass --model scan if none does, or else record [start, end, limit, descending] as the value"
-            ),
-        ),
-        _ => checked,
     }
 }
 

@@ -1,10 +1,12 @@
 //! Selects the model for `check` and validates the options that go with it.
 
 use perjury_checker::formats::{Keys, Reading};
+use perjury_checker::judging::is_other_spelling;
 use perjury_checker::models::{ModelName, Unrecognised, recognise, transactions_of};
+use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::words::{join_with_and, sanitize};
-use perjury_checker::{Function, History};
+use perjury_checker::{Function, History, Operation, Value};
 use perjury_workloads::recorded::WorkloadModel;
 
 use super::args::{CheckArgs, KeysArg};
@@ -59,6 +61,17 @@ impl Model {
 
     /// The model that the operations belong to. With `--isolation`, transactions get a model that has isolation levels.
     pub fn detect(history: &History, args: &CheckArgs) -> Result<Model, Unrecognised> {
+        // Only a history with another function or with a list can belong to a workload or have transactions.
+        let is_plain = |one: &Operation| {
+            matches!(one.f, Function::Read | Function::Write | Function::Delete)
+                & !matches!(one.argument, Value::List(_))
+                & !matches!(one.completion.value, Value::List(_))
+        };
+        if history.operations.iter().all(is_plain)
+            && let Ok(model) = recognise(history)
+        {
+            return Ok(Model::Object(model));
+        }
         // With --keys, the model has to be one that takes it.
         if let Some(model) = WorkloadModel::detect(history)
             .filter(|model| *model != WorkloadModel::Lock || args.keys.is_none())
@@ -118,6 +131,9 @@ impl Model {
                 Model::Workload(model) => model.interprets_results(),
                 Model::Transactions(_) => false,
             },
+            "--expect" => {
+                matches!(self, Model::Object(model) if !matches!(model, Set | Counter | Lease | UniqueIds))
+            }
             "--keys" => matches!(self, Model::Object(_)),
             _ => self == Model::Transactions(Bank),
         }
@@ -146,7 +162,8 @@ impl Model {
             Model::Transactions(_) => matches!(function.name(), "txn" | "read" | "write" | "transfer"),
         };
         let fits = history.operations.iter().any(|operation| knows(&operation.f))
-            || matches!(self, Model::Transactions(_)) && transactions_of(history).is_some();
+            || matches!(self, Model::Transactions(_)) && transactions_of(history).is_some()
+            || matches!(self, Model::Object(model) if is_other_spelling(history, model));
         match history.operations.first() {
             Some(first) if !fits => Err(CheckError::Hinted {
                 problem: format!(
@@ -165,6 +182,7 @@ impl Model {
 pub fn model_options(args: &CheckArgs) -> impl Iterator<Item = &'static str> {
     let options = [
         ("--isolation", args.transactions.isolation.is_some()),
+        ("--expect", args.expect.is_some()),
         ("--initial", args.initial.is_some()),
         ("--nil-read", args.nil_read.is_some()),
         ("--results", args.results.is_some()),
@@ -175,6 +193,29 @@ pub fn model_options(args: &CheckArgs) -> impl Iterator<Item = &'static str> {
     options
         .into_iter()
         .filter_map(|(option, given)| given.then_some(option))
+}
+
+/// Rejects a weaker consistency model for anything but plain registers.
+pub fn reject_impossible_expectation(
+    model: Model,
+    history: &History,
+    args: &CheckArgs,
+) -> Result<(), CommandError> {
+    let is_plain = || {
+        model != Model::Object(ModelName::MultiRegister)
+            && history
+                .operations
+                .iter()
+                .all(|one| matches!(one.f, Function::Read | Function::Write | Function::Delete))
+    };
+    match args.expect {
+        Some(weaker) if args.expected() != Promise::Linearizable && !is_plain() => {
+            Err(CommandError::Usage(format!(
+                "--expect {weaker} applies only to reads, writes and deletes of single keys\nhint: `perjury list models` has weaker models of sets, counters and queues"
+            )))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Rejects a `--keys` that contradicts the file.

@@ -1,6 +1,5 @@
 //! `--model FILE.toml`: checks a history against a `[model.NAME]` table.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -10,7 +9,7 @@ use perjury_checker::words::abridge;
 use perjury_model::Model;
 
 use super::args::CheckArgs;
-use super::source::{self, CheckError, HistorySource};
+use super::source::{CheckError, HistorySource};
 use super::{CheckSettings, FileResult, model, truncation, undecided};
 use crate::cli::CommandError;
 
@@ -50,14 +49,14 @@ impl CheckSettings<'_> {
     pub(super) fn check_own(
         &self,
         model: &Arc<Model>,
-        path: &Path,
+        source: &HistorySource,
         context: &mut ReadContext,
     ) -> Result<FileResult, CheckError> {
-        let (files, run) = match HistorySource::at_path(path)? {
-            HistorySource::Run(run) => (vec![run.history()], Some(run)),
-            HistorySource::Files(files) => (files, None),
+        let run = match source {
+            HistorySource::Run(run) => Some(run),
+            _ => None,
         };
-        let (mut reading, mut notes) = source::read_files(&files, &self.read_options, context, &self.memory)?;
+        let (mut reading, mut notes) = source.read(&self.read_options, context, &self.memory)?;
         if let Some(result) = truncation(&reading) {
             return Ok(result);
         }

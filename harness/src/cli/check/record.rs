@@ -95,17 +95,24 @@ fn record(args: &CheckArgs, file: &Path) -> TestRecord {
 
 /// The command that judges the file again, for a shell.
 fn rerun_command(args: &CheckArgs, file: &Path) -> String {
-    let mut line = format!(
-        "{} {}",
-        repeat::program_invocation("check"),
-        repeat::shell_quote(&file.display().to_string())
-    );
+    let mut line = repeat::program_invocation("check");
+    for file in if args.merge {
+        args.files.clone()
+    } else {
+        vec![file.to_owned()]
+    } {
+        line += &format!(" {}", repeat::shell_quote(&file.display().to_string()));
+    }
+    if args.merge {
+        line += " --merge";
+    }
     let mut add = |name: &str, value: Option<String>| {
         if let Some(value) = value {
             line += &format!(" --{name} {}", repeat::shell_quote(&value));
         }
     };
     add("model", args.model.clone());
+    add("expect", args.expect.map(|one| one.to_string()));
     add("format", args.format.clone());
     for (name, value) in args.mapping.options() {
         add(name, Some(value));

@@ -4,7 +4,9 @@ use std::fs::File;
 use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use perjury_checker::formats::{self, FileFormat, FormatError, Notes, ReadContext, ReadOptions, Reading};
+use perjury_checker::formats::{
+    self, FileFormat, FormatError, Notes, Parts, Questions, ReadContext, ReadOptions, Reading,
+};
 use perjury_results::{RunFolder, RunStore, TestRecord};
 use perjury_workloads::{Guarantees, guarantees_of};
 use serde::de::IgnoredAny;
@@ -16,8 +18,10 @@ use crate::cli::{CommandError, export, store};
 pub enum HistorySource {
     /// A run of perjury.
     Run(RunFolder),
-    /// A history in one file, or in one for each client.
+    /// A history in one file, or the requests of an etcd report.
     Files(Vec<PathBuf>),
+    /// A history in one file for each client.
+    Parts(Vec<PathBuf>),
 }
 
 /// What a run of Jepsen has its history in, the best first.
@@ -30,6 +34,47 @@ const HEADER_START: &[u8; 12] = b"{\"perjury\":{";
 const PIECE_BYTES: usize = 1 << 16;
 
 impl HistorySource {
+    /// Reads its history as that of any recorder.
+    pub fn read(
+        &self,
+        options: &ReadOptions,
+        context: &mut ReadContext,
+        memory: &MemoryMonitor,
+    ) -> Result<(Reading, Notes), CheckError> {
+        let files = match self {
+            HistorySource::Run(run) => return read_files(&[run.history()], options, context, memory),
+            HistorySource::Files(files) => return read_files(files, options, context, memory),
+            HistorySource::Parts(files) => files,
+        };
+        say!("merging {} files into one history", files.len());
+        let text = join(files, options, &mut context.parts, memory)?;
+        let input = MemoryLimitedInput {
+            input: &text[..],
+            memory: memory.clone(),
+        };
+        formats::open_in_context(BufReader::new(input), options, context).map_err(|error| {
+            match memory.was_spent() {
+                true => CheckError::TooLarge,
+                false => CheckError::Format {
+                    file: String::new(),
+                    error,
+                },
+            }
+        })
+    }
+
+    /// Surveys its files, unless they cannot be read again.
+    pub fn questions(&self, options: &ReadOptions, memory: &MemoryMonitor) -> Option<Questions> {
+        let (HistorySource::Files(files) | HistorySource::Parts(files)) = self else {
+            return None;
+        };
+        let text = files
+            .iter()
+            .all(|file| file.is_file())
+            .then(|| join(files, options, &mut Parts::default(), memory))?;
+        Questions::of(&text.ok()?, options).ok()
+    }
+
     /// Finds out what a path names, and says so where it is not the path itself.
     pub fn at_path(path: &Path) -> Result<Self, CheckError> {
         if let (false, Some(name)) = (path.exists() || path == Path::new("-"), path.to_str())
@@ -69,7 +114,11 @@ impl HistorySource {
                 hint: "have Jepsen write history.edn or history.txt".to_owned(),
             });
         }
-        let why = "not a run directory: it has neither test.json nor history.edn";
+        if let Some(files) = files_of_clients(path) {
+            return Ok(HistorySource::Parts(files));
+        }
+        let why =
+            "not a run directory: it has neither test.json nor history.edn, nor only one file per client";
         Err(CommandError::Usage(format!("{}: {why}", path.display())).into())
     }
 }
@@ -90,6 +139,38 @@ fn run_of(file: &Path) -> Option<(RunFolder, TestRecord)> {
     let run = RunFolder::at(file.parent()?);
     let record = (run.history() == file).then(|| run.read_test())?.ok()?;
     Some((run, record))
+}
+
+/// The files of a directory without subdirectories, except hidden ones, mappings and documents.
+fn files_of_clients(path: &Path) -> Option<Vec<PathBuf>> {
+    let entries = path.read_dir().ok()?.collect::<Result<Vec<_>, _>>().ok()?;
+    let visible = entries
+        .iter()
+        .filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
+    let mut files = Vec::from_iter(visible.map(|entry| entry.path()));
+    files.retain(|file| {
+        !file
+            .extension()
+            .is_some_and(|one| one == "toml" || one == "md" || one == "html")
+    });
+    files.sort();
+    (!files.is_empty() && !files.iter().any(|file| file.is_dir())).then_some(files)
+}
+
+/// The text of the files of one history.
+fn join(
+    files: &[PathBuf],
+    options: &ReadOptions,
+    parts: &mut Parts,
+    memory: &MemoryMonitor,
+) -> Result<Vec<u8>, CheckError> {
+    let mut text = Vec::new();
+    for file in files {
+        read(&[file], memory, |input| {
+            parts.add(super::printable(file), input, options, &mut text)
+        })?;
+    }
+    Ok(text)
 }
 
 /// `client-1/operations.json` and so on, in order.

@@ -44,6 +44,7 @@ pub fn settings(args: &CheckArgs, reading: &Reading, is_unknown: bool) -> BTreeM
                 .clone()
                 .filter(|name| super::own_model::split(name).is_none()),
         ),
+        ("--expect", args.expect.map(|one| one.to_string())),
         ("--initial", args.initial.clone()),
         ("--nil-read", args.nil_read.and_then(name_of)),
         ("--results", args.results.and_then(name_of)),
@@ -95,6 +96,9 @@ pub fn restore_options(test: &TestRecord, model: Option<Model>, mut args: CheckA
     args.model = args
         .model
         .or(stored("--model").filter(|_| args.transactions.isolation.is_none()));
+    args.expect = args
+        .expect
+        .or(stored("--expect").and_then(|name| name.parse().ok()));
     args.initial = args.initial.or(stored("--initial"));
     args.nil_read = args.nil_read.or(choice(stored("--nil-read")));
     args.results = args.results.or(choice(stored("--results")));

@@ -4,9 +4,10 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use perjury_checker::anomaly::Classified;
+use perjury_checker::anomaly::{AnomalyKind, Classified};
 use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, Notes, ReadOptions, Reading};
+use perjury_checker::history::access::elements_of;
 use perjury_checker::judging::reconcile_orders;
 use perjury_checker::recorded::{mark_unknown, unchecked_operations};
 use perjury_checker::transactions::{
@@ -216,8 +217,51 @@ impl TransactionOptions {
             Some(reason) if found.finding.verdict == Verdict::Valid => {
                 TransactionResult::new(model, mark_unknown(found.finding.finding, reason))
             }
-            _ => found,
+            _ => self
+                .doubt_zero_values(all, &found, level, budget)
+                .unwrap_or(found),
         })
+    }
+
+    /// A recorder in Go reads an absent key as its type's zero value.
+    fn doubt_zero_values(
+        &self,
+        all: &Transactions,
+        found: &TransactionResult,
+        level: IsolationLevel,
+        budget: &Budget,
+    ) -> Option<TransactionResult> {
+        let has_phantom = found
+            .finding
+            .anomalies()
+            .iter()
+            .any(|one| one.kind == AnomalyKind::PhantomValue);
+        if !has_phantom || self.initial.is_some() || found.model != TransactionModel::RwRegister {
+            return None;
+        }
+        let operations = found
+            .finding
+            .witnesses
+            .iter()
+            .flat_map(|witness| &witness.operations);
+        let steps = operations.flat_map(|one| elements_of(&one.completion.value));
+        let is_read = |zero: &Value| steps.clone().any(|step| elements_of(step).last() == Some(zero));
+        let zero = [Value::Int(0), "".into()]
+            .into_iter()
+            .filter(is_read)
+            .find(|zero| {
+                let mut other = all.clone();
+                other.set_initial(zero).is_ok()
+                    && self.check_isolation(&other, level, budget).finding.verdict != Verdict::Invalid
+            })?;
+        let reason = format!(
+            "reads return {zero}, which was never written. If keys start with it, pass --initial '{zero}'. If not, pass --initial null for this violation: {}",
+            found.finding.sentence.trim_end_matches('.')
+        );
+        Some(TransactionResult::new(
+            found.model,
+            mark_unknown(found.finding.finding.clone(), &reason),
+        ))
     }
 
     /// The level that was asked for, or else the strongest that the history has the evidence for.

@@ -107,7 +107,7 @@ fn a_mapping_is_suggested_saved_and_reused() {
             &[
                 "add --mark info:lost=true",
                 "input.op=\"put\" (f)",
-                "records = [\"ops\"]",
+                "all open questions",
             ][..],
         ),
         (

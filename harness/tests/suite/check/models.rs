@@ -149,7 +149,13 @@ fn valid_requires_that_something_was_checked() {
 fn transactions_take_every_level_an_initial_value_and_a_time_limit() {
     let fractured = "0 txn [[:w 1 5] [:w 2 5]]; 1 txn [[:r 1 nil] [:r 2 nil]] > [[:r 1 0] [:r 2 5]]";
     expect(&[
-        (fractured, "--isolation read-committed", 1, "nobody wrote"),
+        (fractured, "--isolation read-committed", 2, "--initial"),
+        (
+            fractured,
+            "--isolation read-committed --initial null",
+            1,
+            "nobody wrote",
+        ),
         (
             fractured,
             "--initial 0 --isolation monotonic-atomic-view",

@@ -95,7 +95,12 @@ pub(super) fn read(
     raw.notes.unused_fields = pass.audit.unused(&paths).chain(source.unused).collect();
     raw.notes.unused_records += pass.skipped;
     raw.mapped.layout = Some(pass.classifier.layout);
-    raw.mapped.doubt = source.doubt.or(initial).or(pass.audit.into_doubt(&paths));
+    raw.mapped.doubt = source
+        .doubts
+        .into_iter()
+        .next()
+        .or(initial)
+        .or(pass.audit.into_doubt(&paths));
     Ok(raw)
 }
 

@@ -1,0 +1,69 @@
+//! Checks recorded registers against a consistency model that is weaker than linearizability.
+
+use rustc_hash::FxHashMap;
+
+use crate::anomaly::Classified;
+use crate::history::access::is_ok;
+use crate::history::{Completion, Function, History, Outcome, Value};
+use crate::linearizability::Options;
+use crate::models::{ModelOptions, NilRead};
+use crate::quorum::{self, Promise};
+use crate::recorded::mark_unknown;
+use crate::verdict::Verdict;
+
+/// The history has only reads, writes and deletes.
+pub(super) fn classify(
+    history: &History,
+    expected: Promise,
+    meaning: &ModelOptions,
+    options: &Options,
+) -> Classified {
+    // These checks start at nil, which therefore trades places with the initial value.
+    let initial = meaning.initial.clone().unwrap_or_default();
+    let swap = |value: &mut Value| match &*value {
+        Value::Nil if initial != Value::Nil => *value = "(absent)".into(),
+        other if *other == initial => *value = Value::Nil,
+        _ => {}
+    };
+    let mut copy = history.clone();
+    for one in &mut copy.operations {
+        if one.f == Function::Delete {
+            (one.f, one.argument) = (Function::Write, Value::Nil);
+        }
+        if one.f == Function::Write {
+            swap(&mut one.argument);
+            one.completion.value = one.argument.clone();
+        } else if one.completion.value == Value::Nil && meaning.nil_read == NilRead::Unknown {
+            one.completion = Completion {
+                outcome: Outcome::Fail,
+                ..one.completion.clone()
+            };
+        } else {
+            swap(&mut one.completion.value);
+        }
+    }
+    let mut found = quorum::classify(&copy, expected, options).swap_remove(0);
+    match (expected, found.verdict) {
+        (Promise::Sequential, _) if !has_sessions(history) => {
+            let reason = "sequential consistency needs processes that run one operation after another; name them with --field process=NAME";
+            return mark_unknown(found.finding, reason).into();
+        }
+        (Promise::Eventual, Verdict::Valid) => found.sentence += " Convergence was not checked.",
+        (_, Verdict::Invalid) if initial != Value::Nil => {
+            found.sentence += " The initial value is shown as nil."
+        }
+        _ => {}
+    }
+    found
+}
+
+/// Whether some process has several operations, and none has two at once.
+fn has_sessions(history: &History) -> bool {
+    let (mut ends, mut has_several) = (FxHashMap::default(), false);
+    let is_sequential = history.operations.iter().filter(|one| is_ok(one)).all(|one| {
+        let previous = ends.insert(one.process, one.completion.at.unwrap_or(one.invoked).time);
+        has_several |= previous.is_some();
+        previous.is_none_or(|end| end <= one.invoked.time)
+    });
+    is_sequential && has_several
+}

@@ -1,0 +1,113 @@
+//! Decides when `check` asks about a file, and writes its mapping.
+
+use perjury_checker::formats::{Notes, ReadContext};
+use perjury_checker::history::PRECONDITION_FAILED;
+use perjury_checker::{Function, Outcome, Verdict};
+use perjury_workloads::recorded::WorkloadModel;
+
+use super::source::{CheckError, HistorySource};
+use super::{CheckSettings, FileResult, mapping, printable, questionnaire, undecided};
+use crate::cli::{CommandError, repeat};
+
+impl CheckSettings<'_> {
+    /// Writes the mapping, if there are questions or the user wants it, and returns the advice to print.
+    pub(super) fn ask(
+        &self,
+        source: &HistorySource,
+        checked: &Result<FileResult, CheckError>,
+        context: &ReadContext,
+    ) -> Result<String, CommandError> {
+        let problem = match checked {
+            Ok(checked) => checked
+                .findings
+                .first()
+                .filter(|one| {
+                    checked.is_unchecked
+                        || one.verdict == Verdict::Unknown && self.args.mapping.save_mapping.is_some()
+                })
+                .map(|one| &one.sentence),
+            Err(CheckError::Format { error, .. }) => Some(&error.problem),
+            Err(_) => return Ok(String::new()),
+        };
+        let survey = problem.and_then(|_| source.questions(&self.read_options, &self.memory));
+        let scope = match survey {
+            Some(_) => "all open questions",
+            None => "only the first questions, since the input could not be read again",
+        };
+        let questions = problem.and_then(|problem| {
+            let all = survey.unwrap_or_default();
+            (!all.doubts.is_empty()
+                || !context.choices.is_empty()
+                || self.args.mapping.save_mapping.is_some())
+            .then(|| questionnaire::render(problem, &all, context))
+        });
+        let text = self.mapping.to_toml(context, questions.as_deref());
+        let mut advice = problem.map(|_| mapping::advice(context)).unwrap_or_default();
+        let path = match &self.args.mapping.save_mapping {
+            Some(path) => mapping::save(path, &text).map(|()| Ok(path.clone()))?,
+            None if questions.is_some() => mapping::save_temporarily(&text),
+            None => return Ok(advice),
+        };
+        advice += &match path.map(|path| printable(&path)) {
+            Ok(path) if questions.is_none() => format!("\nmapping: {path}"),
+            Ok(path) => format!(
+                "\n\nmapping: {path}\nIt has {scope}. Answer them there, and add --mapping {}",
+                repeat::shell_quote(&path)
+            ),
+            Err(error) => {
+                format!("\n\nThe open questions were not written ({error}); add --save-mapping FILE")
+            }
+        };
+        Ok(advice.trim_start().to_owned())
+    }
+
+    /// Asks instead of accusing, if a flag was not used or all compare-and-sets may have failed. The result then has no history,
+    /// because a stored copy would lack the doubt.
+    pub(super) fn doubt_violation(
+        &self,
+        checked: FileResult,
+        context: &mut ReadContext,
+    ) -> Result<FileResult, CheckError> {
+        let is_invalid = |one: &FileResult| one.findings.iter().any(|one| one.verdict == Verdict::Invalid);
+        if let Some(doubt) = context.if_invalid.take().filter(|_| is_invalid(&checked)) {
+            context.choices = doubt.choices;
+            return Ok(undecided(Default::default(), &doubt.problem));
+        }
+        let Some(doubt) = context.about_swaps.take().filter(|_| is_invalid(&checked)) else {
+            return Ok(checked);
+        };
+        let mut other = checked.reading.clone();
+        for swap in other
+            .history
+            .operations
+            .iter_mut()
+            .filter(|one| one.f == Function::Cas && one.completion.outcome == Outcome::Ok)
+        {
+            (swap.completion.outcome, swap.completion.error) =
+                (Outcome::Fail, Some(PRECONDITION_FAILED.into()));
+        }
+        if is_invalid(&self.check_reading(other)?) {
+            return Ok(checked);
+        }
+        context.choices = doubt.choices;
+        Ok(undecided(
+            Default::default(),
+            &format!("{}; the history is invalid only if they succeeded", doubt.problem),
+        ))
+    }
+}
+
+/// A field that was not used may be a scan's limit or direction.
+pub(super) fn doubt_unused_fields(checked: FileResult, notes: &Notes) -> FileResult {
+    let is_accused =
+        checked.read_as.model == Some(WorkloadModel::Scan.name()) && !checked.anomalies.is_empty();
+    match notes.unused_fields.join(", ") {
+        fields if is_accused && !fields.is_empty() => undecided(
+            checked.reading,
+            &format!(
+                "the history is invalid unless an unused field ({fields}) limits its scans; pass --model scan if none does, or else record [start, end, limit, descending] as the value"
+            ),
+        ),
+        _ => checked,
+    }
+}

@@ -1,0 +1,337 @@
+//! Ambiguous and ordinary files: the mapping with its questions, one file per client, and `--expect`.
+
+use std::fs;
+use std::path::Path;
+
+use super::{assert_exit, perjury};
+
+/// Adds answers to a mapping. It has to offer each of them, up to a word in capitals.
+pub(super) fn answer(mapping: &Path, answers: &str) {
+    let mut text = fs::read_to_string(mapping).expect("a mapping");
+    for answer in answers.split(", ") {
+        let subject = match answer.split_once(' ').expect("an option and its value") {
+            ("mark", mark) => format!("{}\"", &mark[mark.find(':').expect("a condition")..]),
+            ("field", field) => format!("{}\"", &field[field.find('=').expect("a path")..]),
+            (option @ ("model" | "initial"), _) => format!("\"--{option} "),
+            _ => format!("\"--{answer}\""),
+        };
+        let at = text
+            .find(&subject)
+            .unwrap_or_else(|| panic!("{answer} is not offered in\n{text}"));
+        text.insert_str(
+            text[..at].rfind('\n').expect("a line"),
+            &format!("\n\"--{answer}\","),
+        );
+    }
+    fs::write(mapping, text).expect("a file");
+}
+
+/// A table of sequential operations, from its other columns and with `/` between its rows.
+fn table(rows: &str) -> String {
+    let times = |n: usize| {
+        if n == 0 {
+            "call,return".to_owned()
+        } else {
+            format!("{},{}", 10 * n, 10 * n + 5)
+        }
+    };
+    rows.split(" / ")
+        .enumerate()
+        .map(|(n, row)| format!("{};{}\n", times(n).replace(',', ";"), row.replace(' ', ";")))
+        .collect()
+}
+
+/// Checks files in a folder `h`, which are named `0`, `1` and so on.
+#[track_caller]
+fn check(files: &[&str], arguments: &str, code: i32, word: &str) {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    fs::create_dir(folder.path().join("h")).expect("a folder");
+    for (name, text) in files.iter().enumerate() {
+        fs::write(folder.path().join(format!("h/{name}")), text).expect("a file");
+    }
+    assert_exit(
+        &mut perjury(folder.path(), &format!("check {arguments} --store runs")),
+        code,
+        &[word],
+    );
+    if code < 2 && (files.len() == 1 || !arguments.ends_with("h/1")) {
+        assert_exit(&mut perjury(folder.path(), "check runs/latest"), code, &[]);
+    }
+}
+
+#[test]
+fn one_mapping_has_the_questions_that_the_first_one_hides() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let rows = "client op value got rc memo / 0 4 a  0 \"x\n]\" / 0 4 b  7 y / 1 5  a 0 y / 1 5  none 0 y";
+    fs::write(folder.path().join("h.csv"), table(rows)).expect("a file");
+    let printed = assert_exit(
+        &mut perjury(folder.path(), "check h.csv"),
+        254,
+        &["then not checked"],
+    );
+    let mapping = Path::new(
+        printed
+            .lines()
+            .find_map(|line| line.strip_prefix("mapping: "))
+            .expect("a mapping"),
+    );
+    let check = |code, word| {
+        assert_exit(
+            perjury(folder.path(), "check h.csv --mapping").arg(mapping),
+            code,
+            &[word],
+        )
+    };
+    check(254, "names no function");
+    answer(
+        mapping,
+        "mark write:op=4, mark read:op=5, field output=got, mark absent:got=none, mark info:rc=7, ignore-field memo",
+    );
+    check(1, "invalid");
+    answer(mapping, "results use, results ignore");
+    check(254, "two different values");
+}
+
+#[test]
+fn an_accusation_that_rests_on_a_guess_is_a_question() {
+    const MAPS: &str = r#"put {"x":1,"y":1} / put {"x":2} / get  "#;
+    for (rows, options, code, word) in [
+        ("push 1 / push 2 / pop  1", "", 2, "--model fifo-queue"),
+        ("push 1 / push 2 / pop  1", "--model fifo-queue", 0, ""),
+        ("push 1 / push 2 / pop  1", "--model stack", 1, ""),
+        ("push 1 / push 2 / pop  2", "--model fifo-queue", 1, ""),
+        ("push 1 / pop  1 / pop  1", "", 1, ""),
+        (&format!(r#"{MAPS}{{"x":2,"y":1}}"#), "", 2, "multi-register"),
+        (
+            &format!(r#"{MAPS}{{"x":2,"y":1}}"#),
+            "--model multi-register",
+            0,
+            "",
+        ),
+        (&format!(r#"{MAPS}{{"x":1,"y":1}}"#), "", 1, ""),
+        (
+            &format!(r#"{MAPS}{{"x":2}}"#),
+            "--model multi-register",
+            2,
+            "--nil-read",
+        ),
+        (
+            &format!(r#"{MAPS}{{"x":2}}"#),
+            "--model multi-register --nil-read absent",
+            1,
+            "",
+        ),
+        (
+            "enqueue 5 0 / enqueue 6 1 / dequeue  6",
+            "--model fifo-queue --results use",
+            0,
+            "",
+        ),
+        (
+            "enqueue 5 1 / enqueue 6 1 / dequeue  6",
+            "--model fifo-queue --results use",
+            1,
+            "",
+        ),
+        (
+            "put 3 / cas [4,5] 3 / cas [3,6] 3 / get  6",
+            "--results use",
+            2,
+            "own model",
+        ),
+        ("add 1 / add 1 / read  2", "--results use", 2, "omit --results"),
+        (
+            "enqueue 5 0 / enqueue 6 1 / dequeue  5",
+            "--results use",
+            2,
+            "--results ignore",
+        ),
+        ("put 3 / put 2 / cas [4,5] 3 / get  2", "--results use", 1, ""),
+        ("put 3 / cas [4,5] / get  3", "", 2, "all comparisons failed"),
+        ("put 3 / cas [3,5] / get  3", "", 1, ""),
+        ("append 7 1 / append 8 2 / read  [7,8]", "--results use", 0, ""),
+        (
+            "append 7 2 / append 8 2 / read  [7,8]",
+            "--results use",
+            2,
+            "own model",
+        ),
+        (r#"txn [["r","x",0],["w","x",1]]"#, "", 2, "--initial"),
+        (r#"txn [["r","x",0],["w","x",1]]"#, "--initial null", 1, ""),
+    ] {
+        check(
+            &[&table(&format!("op value output / {rows}"))],
+            &format!("h/0 {options}"),
+            code,
+            word,
+        );
+    }
+}
+
+#[test]
+fn a_field_is_not_explained_by_its_name_alone() {
+    check(
+        &["op,arg,call,ret\nput,100,1,100\nput,200,2,200\nget,,3,100\n"],
+        "h/0",
+        254,
+        "end",
+    );
+    for (read, code) in [("b", 0), ("a", 2)] {
+        let rows = format!(
+            "op value status quorum / put a ok true / put b ok false / get {read} ok true / get {read} ok false"
+        );
+        check(&[&table(&rows)], "h/0", code, "quorum");
+    }
+    for (requested, code) in [
+        ("nil", 1),
+        ("[:x :y]", 1),
+        ("[:x :z]", 0),
+        (":x", 0),
+        ("{:x nil}", 0),
+    ] {
+        let events = [
+            ("invoke", "write", "{:x 1 :y 1}"),
+            ("ok", "write", "{:x 1 :y 1}"),
+            ("invoke", "read", requested),
+            ("ok", "read", "{:x 1}"),
+        ];
+        let file = events
+            .map(|(kind, f, value)| format!("{{:process 0 :type :{kind} :f :{f} :value {value}}}\n"))
+            .concat();
+        check(&[&file], "h/0 --model multi-register --nil-read absent", code, "");
+    }
+    check(
+        &["op,start,end\nget,1/1/2026 1:00,2/1/2026 1:00\nget,1/2/2026 1:00,1/2/2026 1:00\n"],
+        "h/0",
+        254,
+        "year first",
+    );
+}
+
+#[test]
+fn expect_selects_the_consistency_model() {
+    for (rows, options, codes) in [
+        ("0 w 1 / 0 w 2 / 1 r 1", "", [1, 1, 0, 0]),
+        ("0 w 1 / 0 w 2 / 1 r 2 / 1 r 1", "", [1, 1, 1, 0]),
+        ("0 w 1 / 0 w 2 / 1 r 7", "", [1, 1, 1, 1]),
+        ("0 w 1 / 0 w 2 / 1 r 7", "--initial 7", [1, 1, 0, 0]),
+        ("0 w 1 / 0 r 1 / 0 r", "", [2, 2, 2, 0]),
+        ("0 w 1 / 0 delete / 0 r 1", "", [1, 1, 1, 0]),
+        ("0 w 1 / 1 w 2 / 2 r 1", "", [1, 1, 2, 0]),
+        ("0 push 1 / 0 pop 1", "", [0, 254, 254, 254]),
+    ] {
+        for (model, code) in ["linearizable", "regular", "sequential", "eventual"]
+            .into_iter()
+            .zip(codes)
+        {
+            check(
+                &[&table(&format!("client op value / {rows}"))],
+                &format!("h/0 --expect {model} {options}"),
+                code,
+                "",
+            );
+        }
+    }
+    let stale = table(r#"op key value / txn  [["w","x",1]] / txn  [["r","x",null]]"#);
+    check(&[&stale], "h/0 --expect serializable", 0, "");
+    check(&[&stale], "h/0 --expect strict-serializable", 1, "");
+    check(
+        &[&stale],
+        "h/0 --expect serializable --isolation read-committed",
+        254,
+        "contradicts",
+    );
+}
+
+#[test]
+fn the_files_of_clients_are_one_history() {
+    let record = |client, op, call: u32| {
+        format!(
+            r#"{{"client":{client},"op":"{op}","value":"a","call":{call},"ret":{}}}"#,
+            call + 1
+        )
+    };
+    let (put, get) = (
+        record(0, "put", 10),
+        format!("\u{feff}[{}]", record(1, "get", 20)),
+    );
+    check(&[&get, &put], "h", 0, "merging 2 files");
+    check(&[&get, &put], "h/0 h/1 --merge", 0, "");
+    check(&[&get, &put], "h/0 h/1", 1, "add --merge");
+    check(&[&put, &record(1, "get", 5)], "h", 1, "");
+    check(
+        &[&put, &record(0, "get", 20)],
+        "h",
+        254,
+        "h/1:1: this process is also in h/0",
+    );
+    check(&[&put, &record(0, "get", 20)], "h --merge", 0, "");
+    check(
+        &[&table("op value / put a"), &table("op value / get b")],
+        "h",
+        254,
+        "name no process",
+    );
+    check(&[&get, ""], "h", 254, "h/1:1: the input is empty");
+    check(&[&put[..30], &get], "h", 254, "");
+    let events = |process, f, field: &str, at: u32| {
+        [("invoke", at), ("ok", at + 1)]
+            .map(|(kind, at)| {
+                format!("{{:process {process} :type :{kind} :f :{f} :value 1 :{field} {at}}}\n")
+            })
+            .concat()
+    };
+    for (field, read_at, code) in [
+        ("time", 5, 0),
+        ("index", 5, 0),
+        ("index", 1, 254),
+        ("latency", 5, 254),
+    ] {
+        check(
+            &[&events(1, "read", field, read_at), &events(0, "write", field, 1)],
+            "h",
+            code,
+            "",
+        );
+    }
+}
+
+#[test]
+fn tables_are_read_as_spreadsheets_save_them() {
+    const COLUMNS: &str = "h/0 --field process=0 --field f=1 --field start=2 --field end=3 --field value=4";
+    for header in ["", "0,1,2,3,4\n"] {
+        check(
+            &[&format!("{header}0,put,1,2,3\n1,get,3,4,3\n")],
+            COLUMNS,
+            0,
+            "All 2 operations",
+        );
+    }
+    for (cell, mark) in [("7.0", "7"), ("7", "7.0")] {
+        check(
+            &[&table(&format!(
+                "op value rc / put a 0.0 / put b {cell} / get a 0.0"
+            ))],
+            &format!("h/0 --mark info:rc={mark}"),
+            0,
+            "",
+        );
+    }
+    for (earlier, later, code) in [
+        ("2026/1/31 23:59:59.5", "2026/02/01 0:00:00.25", 0),
+        ("31/01/2026 23:59", "01/02/2026 00:00", 0),
+        ("1/31/2026 11:59:59 PM", "2/1/2026 12:00:01 AM", 0),
+        ("03/04/2026 23:00", "04/04/2026 01:00", 0),
+        ("03/04/2026 1:00:00 PM", "03/04/2026 2:00:00 AM", 1),
+        ("02/01/2026 10:00", "01/02/2026 10:00", 254),
+    ] {
+        check(
+            &[&format!(
+                "op,value,start,end\nput,a,{earlier},{earlier}\nget,a,{later},{later}\n"
+            )],
+            "h/0",
+            code,
+            "",
+        );
+    }
+}
