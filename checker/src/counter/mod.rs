@@ -25,6 +25,8 @@ use crate::words;
 
 /// The maximum number of witnesses per finding.
 const MAX_WITNESSES: usize = 10;
+/// Each witness can have most of the history, so no more are added once they have this many operations.
+const MAX_WITNESS_OPERATIONS: usize = 10_000;
 
 /// Checks every read of every key's counter. All counters start at `initial`.
 pub fn check(history: &History, initial: i64) -> Finding {
@@ -72,13 +74,16 @@ fn check_with(history: &History, initial: i64, atomic: bool, budget: &Budget) ->
     violated.truncate(MAX_WITNESSES);
     let mut witnesses: Vec<(AnomalyKind, Witness)> = violated
         .iter()
-        .map(|(key, counter, read, bound)| {
+        .scan(0, |total, (key, counter, read, bound)| {
             let kind = if read.value < bound.low {
                 AnomalyKind::LostWrite
             } else {
                 AnomalyKind::Overcount
             };
-            (kind, counter.explain(*key, read, bound, initial))
+            let witness =
+                (*total < MAX_WITNESS_OPERATIONS).then(|| counter.explain(*key, read, bound, initial))?;
+            *total += witness.operations.len();
+            Some((kind, witness))
         })
         .collect();
     witnesses.sort_by_cached_key(|(_, witness)| witness.operations.len());
@@ -370,13 +375,11 @@ impl<'h> CounterHistory<'h> {
                 bound.high, read.value,
             )
         });
-        let mut operations: Vec<Operation> = needed.into_iter().cloned().collect();
-        operations.extend(bound.since.map(|(earlier, _)| earlier.clone()));
-        operations.push(read.operation.clone());
-        operations.sort_by_cached_key(|operation| operation.id);
+        needed.extend(earlier.into_iter().chain([read.operation]));
+        needed.sort_by_key(|operation| operation.id);
         Witness {
             key: key.cloned(),
-            operations,
+            operations: needed.into_iter().cloned().collect(),
             culprit: Some(read.operation.id),
             story,
             orders: Vec::new(),

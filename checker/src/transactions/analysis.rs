@@ -210,6 +210,7 @@ impl Analysis<'_> {
         let mut sufficient = self.only.into_iter().chain([self.top_level()]);
         if self.writers.doubled.is_some()
             || given.is_none() && sufficient.any(|level| self.is_quickly_valid(level))
+            || budget.expired()
         {
             return;
         }

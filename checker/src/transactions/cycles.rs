@@ -177,6 +177,9 @@ pub(super) fn find_families(
     edges: &[Edge],
     budget: &Budget,
 ) -> Vec<CycleFamily> {
+    if budget.expired() {
+        return Vec::new();
+    }
     let subgraph = CyclicSubgraph::of(transactions, placed, committed, nodes, edges);
     let graph = Graph::new(subgraph.nodes, &subgraph.edges);
     let mut known: Vec<Vec<(CycleShape, Order)>> = vec![Vec::new(); subgraph.subgraph];
@@ -246,7 +249,7 @@ pub(super) fn find_families(
             let mut cycles: Vec<Cycle> = found
                 .iter()
                 .take(MAX_COMPONENTS)
-                .filter_map(|&scc| search.shortest_cycle(&by_component[scc]))
+                .filter_map(|&scc| search.shortest_cycle(&by_component[scc], budget))
                 .map(|legs| Cycle {
                     shape,
                     order,
@@ -370,11 +373,15 @@ impl CycleSearch<'_> {
     }
 
     /// The shortest cycle through any of `starts` that is found within the work limit. Each lies on some cycle.
-    fn shortest_cycle(&self, starts: &[Edge]) -> Option<Vec<(u32, EdgeKind)>> {
+    fn shortest_cycle(&self, starts: &[Edge], budget: &Budget) -> Option<Vec<(u32, EdgeKind)>> {
         let mut best: Option<Vec<(u32, EdgeKind)>> = None;
         let mut effort = MAX_EFFORT;
         for (tried, &start) in starts.iter().enumerate() {
-            if tried > 0 && effort == 0 || best.as_ref().is_some_and(|best| best.len() <= 2) {
+            if tried > 0 && effort == 0
+                || best
+                    .as_ref()
+                    .is_some_and(|best| best.len() <= 2 || budget.expired())
+            {
                 break;
             }
             let longest = best.as_ref().map_or(usize::MAX, |best| best.len() - 1);

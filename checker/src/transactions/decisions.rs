@@ -17,7 +17,7 @@ use super::levels::Level;
 #[derive(Debug, Default)]
 pub(super) struct Decisions {
     /// The wrapper keeps the released `Analysis` unwind safe. A budget only reads clocks.
-    budget: AssertUnwindSafe<Budget>,
+    pub budget: AssertUnwindSafe<Budget>,
     /// Why the search for cycles ended early.
     pub cut_short: Option<Spent>,
     prepared: OnceLock<(Accesses, Vec<u32>)>,
@@ -80,6 +80,9 @@ impl Analysis<'_> {
     /// A search with effort linear in the history's size. Requires that no single-read anomaly violates the level.
     pub(super) fn search_briefly(&self, level: IsolationLevel) -> &Decision {
         self.decisions.of(level).brief.get_or_init(|| {
+            if let Some(spent) = self.decisions.budget.exhausted_limit() {
+                return Decision::Open(spent.to_string());
+            }
             let input = self.input();
             let mut effort = Effort::new(&self.decisions.budget, Effort::brief(input.accesses));
             exact::decide(&input, level, &mut effort)

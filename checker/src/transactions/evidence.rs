@@ -1,5 +1,7 @@
 //! Explains an anomaly: a few transactions, their relevant steps, and why each must precede the next.
 
+use std::collections::VecDeque;
+
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::history::{Outcome, Value};
@@ -21,7 +23,7 @@ pub struct Evidence {
     pub order: Order,
     /// The transactions of the cycle in order, followed by any that establish a version order.
     pub members: Vec<Member>,
-    /// The edges of the cycle. Empty if the anomaly is not a cycle.
+    /// The edges of the cycle, up to the first 100. Empty if the anomaly is not a cycle.
     pub legs: Vec<Leg>,
     /// What follows from the cycle, or a description of the violation if there is no cycle.
     pub conclusion: String,
@@ -84,6 +86,8 @@ pub struct Leg {
 
 /// The maximum number of list elements to print.
 const SHOWN_ELEMENTS: usize = 3;
+/// The most edges of a cycle that are explained. Each can take a scan of the history.
+const MAX_LEGS: usize = 100;
 
 /// Either a read, as (key, chain, length), or a key with two of its values.
 type Version = (u32, u32, u32);
@@ -268,10 +272,13 @@ impl<'a> EvidenceBuilder<'a> {
     /// Skips intermediate transactions in a cycle. A read that missed a list element missed all later ones, and a read
     /// that saw one saw all earlier ones.
     fn shorten_cycle(&self, cycle: &Cycle) -> Vec<(u32, EdgeKind)> {
-        let mut legs = cycle.legs.clone();
+        let mut legs = VecDeque::from(cycle.legs.clone());
         let lists = self.analysis.transactions.object() == Object::Lists;
         let (mut at, mut kept) = (0, 0);
         while lists && legs.len() > 2 && kept < legs.len() {
+            if legs.len() > MAX_LEGS && self.analysis.decisions.budget.expired() {
+                break;
+            }
             let next = (at + 1) % legs.len();
             let (one, between, last) = (legs[at], legs[next], legs[(at + 2) % legs.len()]);
             // A long fork must not get two adjacent rw edges.
@@ -297,7 +304,7 @@ impl<'a> EvidenceBuilder<'a> {
                 (at, kept) = (next, kept + 1);
             }
         }
-        legs
+        legs.into()
     }
 
     /// Finds a key where `to` wrote a later value than `from`. Returns the key and both values.
@@ -458,12 +465,12 @@ fn plain_text(value: &Value) -> String {
 pub(super) fn explain_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
     let mut builder = EvidenceBuilder::new(analysis);
     let steps = builder.shorten_cycle(cycle);
-    steps.iter().for_each(|&(number, _)| {
+    steps.iter().take(MAX_LEGS + 1).for_each(|&(number, _)| {
         builder.name(number);
     });
     let count = steps.len();
-    let mut legs = Vec::with_capacity(count);
-    for (at, &(from, kind)) in steps.iter().enumerate() {
+    let mut legs = Vec::new();
+    for (at, &(from, kind)) in steps.iter().enumerate().take(MAX_LEGS) {
         let to = (at + 1) % count;
         let (label, reason) = builder.describe_reason(from, steps[to].0, kind);
         legs.push(Leg {
@@ -488,6 +495,11 @@ pub(super) fn explain_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
 
 /// The conclusion for a cycle of this length.
 pub(super) fn describe_cycle(length: usize) -> String {
+    if length > MAX_LEGS {
+        return format!(
+            "these begin a cycle of {length} transactions that would each have to come before the next, which is impossible"
+        );
+    }
     let next = if length == 2 {
         "the other"
     } else {

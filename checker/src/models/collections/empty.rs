@@ -24,19 +24,19 @@ pub(super) fn find_conflict(elements: &[Element], empties: &[EmptyRemoval]) -> O
     let nothing = *empties.iter().find(covered)?;
     Some(Conflict::NeverEmpty {
         nothing,
-        elements: find_cover(elements, &nothing),
+        elements: find_cover(elements, nothing.window.invoked, nothing.window.returned),
     })
 }
 
-/// The fewest values that cover the removal's window, chosen greedily.
-fn find_cover(elements: &[Element], nothing: &EmptyRemoval) -> Vec<Element> {
+/// The fewest values that cover an interval, chosen greedily.
+pub(super) fn find_cover(elements: &[Element], start: u64, end: u64) -> Vec<Element> {
     let mut sorted: Vec<(u64, u64, &Element)> = elements
         .iter()
         .filter_map(|element| element.certain_presence().map(|(from, to)| (from, to, element)))
         .collect();
     sorted.sort_unstable_by_key(|&(from, ..)| from);
-    let (mut chosen, mut at, mut next) = (Vec::new(), nothing.window.invoked, 0);
-    while at < nothing.window.returned {
+    let (mut chosen, mut at, mut next) = (Vec::new(), start, 0);
+    while at < end {
         let mut best: Option<(u64, &Element)> = None;
         while let Some(&(_, to, element)) = sorted.get(next).filter(|(from, ..)| *from <= at) {
             if best.is_none_or(|(farthest, _)| to > farthest) {

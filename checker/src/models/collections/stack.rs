@@ -20,6 +20,7 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use super::BudgetSpent;
 use super::elements::{Conflict, Element};
+use super::empty::find_cover;
 use crate::budget::Budget;
 use crate::ddmin;
 
@@ -27,19 +28,26 @@ use crate::ddmin;
 const DEADLINE_CHECK_INTERVAL: usize = 4096;
 /// The work limit for shrinking a conflict, in values visited.
 const MAX_SHRINK_WORK: usize = 4_000_000;
+/// A conflict of more values is first reduced to a cover.
+const LARGE_CONFLICT: usize = 100;
 
 /// Finds a small set of values that has no LIFO order.
 pub(super) fn find_conflict(elements: &[Element], budget: &Budget) -> Result<Option<Conflict>, BudgetSpent> {
-    let Some(mut crossed) = Peeling::new(elements).run(Some(budget))? else {
+    let Some(mut crossed) = Peeling::new(elements).run(budget)? else {
         return Ok(None);
     };
+    if crossed.len() > LARGE_CONFLICT {
+        // Values that cover the part form a part with the same ends, so it has no bottom either.
+        let cover = find_cover(&crossed, crossed[0].put.returned, u64::MAX);
+        crossed = Peeling::new(&cover).run(budget).ok().flatten().unwrap_or(crossed);
+    }
     let mut work = 0;
     ddmin::reduce(&mut crossed, |rest| {
         work += rest.len();
-        match Peeling::new(&rest).run(None) {
-            Ok(smaller) if work <= MAX_SHRINK_WORK => Continue(smaller),
-            _ => Break(()),
+        if work > MAX_SHRINK_WORK || work > DEADLINE_CHECK_INTERVAL && budget.expired() {
+            return Break(BudgetSpent);
         }
+        Peeling::new(&rest).run(budget).map_or_else(Break, Continue)
     });
     Ok(Some(Conflict::Crossed(crossed)))
 }
@@ -98,13 +106,13 @@ impl<'e> Peeling<'e> {
     }
 
     /// Eliminates values. If a part has no value that can be at the bottom, returns that part's values.
-    fn run(mut self, budget: Option<&Budget>) -> Result<Option<Vec<Element>>, BudgetSpent> {
+    fn run(mut self, budget: &Budget) -> Result<Option<Vec<Element>>, BudgetSpent> {
         let mut parts = Vec::new();
         self.split(0, self.moments.len(), &mut parts);
         let mut peeled = 0;
         while let Some((from, to)) = parts.pop() {
             peeled += 1;
-            if peeled % DEADLINE_CHECK_INTERVAL == 0 && budget.is_some_and(Budget::expired) {
+            if peeled % DEADLINE_CHECK_INTERVAL == 0 && budget.expired() {
                 return Err(BudgetSpent);
             }
             // A value belongs to the part in which its presence interval starts.

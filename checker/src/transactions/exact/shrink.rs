@@ -25,7 +25,7 @@ pub(in super::super) fn explain(
 ) -> Evidence {
     let mut shrinker = Shrinker { input, effort };
     let mut kept = shrinker.grow(level, nearest);
-    kept = minimise(kept, |part| shrinker.refutes(level, &select(part)));
+    kept = minimise(kept, |part| shrinker.try_refute(level, &select(part)));
     let mut selection = select(&kept);
     let mut orders = Order::ALL.into_iter().filter(|&order| order < level.order);
     let weaker = orders.find(|&order| shrinker.refutes(IsolationLevel { order, ..level }, &selection));
@@ -42,7 +42,7 @@ pub(in super::super) fn explain(
         part
     };
     let reads = kept.iter().flat_map(reads_of).collect();
-    let selection = only(&minimise(reads, |reads| shrinker.refutes(level, &only(reads))));
+    let selection = only(&minimise(reads, |reads| shrinker.try_refute(level, &only(reads))));
 
     let kinds = [
         (Rule::ReadCommitted, Anomaly::CircularInformation),
@@ -71,20 +71,21 @@ fn select(transactions: &[u32]) -> Selection {
 impl Shrinker<'_> {
     /// False if it is not known within the effort.
     fn refutes(&mut self, level: IsolationLevel, selection: &Selection) -> bool {
-        if self.effort.check().is_err() {
-            return false;
-        }
+        self.try_refute(level, selection) == Some(true)
+    }
+
+    /// `None` once the effort is spent.
+    fn try_refute(&mut self, level: IsolationLevel, selection: &Selection) -> Option<bool> {
+        self.effort.check().ok()?;
         let problem = Problem::new(self.input, level, selection);
-        matches!(
-            solve(&problem, &mut self.effort),
-            Ok(None | Some(Solution::Conflict(..)))
-        )
+        let solution = solve(&problem, &mut self.effort).ok()?;
+        Some(matches!(solution, None | Some(Solution::Conflict(..))))
     }
 
     /// Doubles the number of suspects, with the transactions that they read from, until these refute the level.
     fn grow(&mut self, level: IsolationLevel, nearest: &[u32]) -> Vec<u32> {
         let mut count = 8;
-        while count < nearest.len() {
+        while count < nearest.len() && self.effort.check().is_ok() {
             let mut part = nearest[..count].to_vec();
             let known = select(&part).transactions;
             let reads = known.iter().flat_map(|&number| self.input.accesses.reads(number));
@@ -104,9 +105,9 @@ impl Shrinker<'_> {
     }
 }
 
-/// Removes ever smaller runs of items, from the end first, as long as the rest is sufficient.
-fn minimise<T: Copy>(mut items: Vec<T>, mut is_sufficient: impl FnMut(&[T]) -> bool) -> Vec<T> {
-    // Bounds the copying once the effort is spent and nothing can be removed any more.
+/// Removes ever smaller runs of items, from the end first, as long as the rest is sufficient. Stops if that is unknown.
+fn minimise<T: Copy>(mut items: Vec<T>, mut is_sufficient: impl FnMut(&[T]) -> Option<bool>) -> Vec<T> {
+    // Bounds the copying if nothing can be removed any more.
     const MAX_RUNS: usize = 2000;
     let mut run = items.len();
     while run > 0 && items.len() / run <= MAX_RUNS {
@@ -114,8 +115,10 @@ fn minimise<T: Copy>(mut items: Vec<T>, mut is_sufficient: impl FnMut(&[T]) -> b
         while end > 0 {
             let start = end.saturating_sub(run);
             let rest = [&items[..start], &items[end..]].concat();
-            if is_sufficient(&rest) {
-                items = rest;
+            match is_sufficient(&rest) {
+                Some(true) => items = rest,
+                Some(false) => {}
+                None => return items,
             }
             end = start;
         }
