@@ -10,6 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+/// How long all diagnostics together may continue after the time limit.
+const GRACE: Duration = Duration::from_secs(1);
+
 /// The limits of a check. Clones share the clock.
 #[derive(Clone)]
 pub struct Budget {
@@ -20,6 +23,8 @@ pub struct Budget {
     expired: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
     /// The time since the check began, where the caller measures it.
     clock: Option<Arc<dyn Fn() -> Duration + Send + Sync>>,
+    /// The time on that clock at which diagnostics end too.
+    grace_ends: Duration,
     memory: Option<MemoryLimit>,
 }
 
@@ -39,6 +44,7 @@ impl Budget {
             bytes: u64::MAX,
             expired: None,
             clock: None,
+            grace_ends: Duration::MAX,
             memory: None,
         }
     }
@@ -71,6 +77,7 @@ impl Budget {
         let deadline_clock = Arc::clone(&clock);
         Budget {
             clock: Some(clock),
+            grace_ends: limit.saturating_add(GRACE),
             ..self.until(move || deadline_clock() > limit)
         }
     }
@@ -96,10 +103,15 @@ impl Budget {
         match &self.clock {
             None => small,
             Some(clock) => {
-                let (from, clock) = (clock(), Arc::clone(clock));
-                small.until(move || clock() > from + time)
+                let (end, clock) = (self.grace_ends.min(clock() + time), Arc::clone(clock));
+                small.until(move || clock() > end)
             }
         }
+    }
+
+    /// Whether even the time for diagnostics is over.
+    pub(crate) fn is_overdue(&self) -> bool {
+        self.clock.as_ref().is_some_and(|clock| clock() > self.grace_ends)
     }
 
     /// Whether the time limit or the process's memory limit has been reached.
@@ -139,9 +151,7 @@ impl Default for Budget {
         Budget {
             states: 50_000_000,
             bytes: 1 << 30,
-            expired: None,
-            clock: None,
-            memory: None,
+            ..Budget::unlimited()
         }
     }
 }

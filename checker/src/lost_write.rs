@@ -62,8 +62,8 @@ impl<'h> FinalReads<'h> {
             BTreeSet::from_iter(reads.iter().map(|read| &read.completion.value)),
         );
         let sources = || all().filter(|one| written_value(one).is_some_and(|value| values.contains(value)));
-        let has_source =
-            |value: &&Value| **value == Value::Nil || sources().any(|one| written_value(one) == Some(value));
+        let written = BTreeSet::from_iter(sources().filter_map(written_value));
+        let has_source = |value: &&Value| **value == Value::Nil || written.contains(value);
         // An indeterminate update may take effect at any time.
         if !values.iter().all(has_source) || sources().any(|one| !is_ok(one)) {
             return None;

@@ -19,7 +19,7 @@ use std::num::NonZero;
 use super::cell::{INITIAL, RegisterHistory};
 use crate::budget::Budget;
 use crate::history::{History, Operation, Value};
-use crate::linearizability::{Method, Options, check_keys};
+use crate::linearizability::{LONG_KEY, Method, Options, check_keys};
 use crate::models::{Cell, CellAction, Model, Unsupported};
 use crate::verdict::Verdict;
 
@@ -65,7 +65,7 @@ pub(super) fn smallest_k(
     {
         return (u64::MAX, None);
     }
-    while low <= MAX_K && high.is_none_or(|high| low < high) {
+    while operations.len() <= LONG_KEY && low <= MAX_K && high.is_none_or(|high| low < high) {
         match search(operations, low, &register.cell, budget) {
             Verdict::Valid => high = Some(low),
             Verdict::Invalid => low += 1,
@@ -222,7 +222,13 @@ impl Writes {
     }
 
     /// Removes the write `last` and the chain of predecessors that it forces. Returns false on a contradiction.
-    fn remove_epoch(&self, last: u32, left: &mut UnplacedWrites, reads: usize, taken: &mut Vec<u32>) -> bool {
+    fn remove_epoch(
+        &self,
+        last: u32,
+        left: &mut UnplacedWrites,
+        mut reads: usize,
+        taken: &mut Vec<u32>,
+    ) -> bool {
         let mut current = last;
         loop {
             let Some(write) = self.writes[current as usize] else {
@@ -236,6 +242,8 @@ impl Writes {
                 if invoked <= write.returned {
                     break;
                 }
+                // Its value is removed by the next round at the latest.
+                reads -= 1;
                 if left.alive[value as usize] && *forced.get_or_insert(value) != value {
                     return false;
                 }

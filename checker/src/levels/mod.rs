@@ -30,6 +30,7 @@ use std::time::Duration;
 
 use crate::budget::Budget;
 use crate::history::Operation;
+use crate::linearizability::LONG_KEY;
 use crate::models::{Cell, Model};
 use crate::verdict::{REGULAR, SAFE, SEQUENTIAL, Verdict};
 
@@ -109,25 +110,25 @@ pub(crate) fn side_budget(of_verdict: &Budget) -> Budget {
 
 /// Checks the weaker levels of a key that is not linearizable. `operations` must be in invocation order.
 pub(crate) fn check_key<M: Model>(operations: &[&Operation], model: &M, budget: &Budget) -> KeyLevels {
-    if operations.len() > MAX_OPERATIONS || budget.expired() {
-        let reason =
-            "skipped, because the key has too many operations or the time limit was reached".to_owned();
-        return KeyLevels {
-            verdicts: vec![(Rank::Sequential, KeyVerdict::Unknown(reason))],
-            k: None,
-        };
-    }
-    let register = model
+    let skipped = || {
+        KeyVerdict::Unknown(
+            "skipped, because the key has too many operations or the time limit was reached".to_owned(),
+        )
+    };
+    let search = || match operations.len() > LONG_KEY || budget.expired() {
+        true => skipped(),
+        false => sequential::decide_by_search(model, operations, budget),
+    };
+    let cell = model
         .cell()
-        .and_then(|cell| RegisterHistory::new(cell, operations));
-    let Some(register) = register else {
-        let held = sequential::decide_by_search(model, operations, budget);
+        .filter(|_| operations.len() <= MAX_OPERATIONS && !budget.expired());
+    let Some(register) = cell.and_then(|cell| RegisterHistory::new(cell, operations)) else {
         return KeyLevels {
-            verdicts: vec![(Rank::Sequential, held)],
+            verdicts: vec![(Rank::Sequential, search())],
             k: None,
         };
     };
-    let sequential = check_sequential_as(&register, model, operations, budget);
+    let sequential = sequential::decide_register(&register).unwrap_or_else(search);
     let [regular, safe] = regular::judge(&register);
     let k = k_atomic::smallest_k(&register, operations, budget);
     let mut held = vec![
@@ -135,7 +136,9 @@ pub(crate) fn check_key<M: Model>(operations: &[&Operation], model: &M, budget: 
         (Rank::Regular, regular),
         (Rank::Safe, safe),
     ];
-    held.extend(sessions::judge(&register));
+    if !budget.is_overdue() {
+        held.extend(sessions::judge(&register));
+    }
     KeyLevels {
         verdicts: held,
         k: Some(k),
@@ -144,21 +147,9 @@ pub(crate) fn check_key<M: Model>(operations: &[&Operation], model: &M, budget: 
 
 /// Checks sequential consistency of one key.
 pub(crate) fn check_sequential(cell: &Cell, operations: &[&Operation], budget: &Budget) -> KeyVerdict {
-    let budget = search_budget(budget);
-    match RegisterHistory::new(cell, operations) {
-        Some(register) => check_sequential_as(&register, cell, operations, &budget),
-        None => sequential::decide_by_search(cell, operations, &budget),
-    }
-}
-
-fn check_sequential_as<M: Model>(
-    register: &RegisterHistory<'_>,
-    model: &M,
-    operations: &[&Operation],
-    budget: &Budget,
-) -> KeyVerdict {
-    sequential::decide_register(register)
-        .unwrap_or_else(|| sequential::decide_by_search(model, operations, budget))
+    RegisterHistory::new(cell, operations)
+        .and_then(|register| sequential::decide_register(&register))
+        .unwrap_or_else(|| sequential::decide_by_search(cell, operations, &search_budget(budget)))
 }
 
 /// The search budget when sequential consistency is the declared guarantee.

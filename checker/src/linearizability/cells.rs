@@ -1,12 +1,13 @@
 //! Interns the values of a cell as integers, so that the methods only compare and hash integers.
 
+use std::collections::BTreeSet;
 use std::mem::size_of;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
 use super::pieces::Pieces;
-use super::problem::{Op, Spec, op};
+use super::problem::{NEVER, Op, Spec, op};
 use crate::history::{Function, Operation, Outcome, Value};
 use crate::models::{Cell, CellAction, Model, Unsupported};
 
@@ -51,6 +52,16 @@ impl CellEffect {
             _ => None,
         }
     }
+}
+
+/// Where a value can come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Writer {
+    None,
+    Initial,
+    /// The operation with this index.
+    One(u32),
+    Several,
 }
 
 /// A cell with interned values.
@@ -196,6 +207,69 @@ impl CellSpec {
 
     pub(crate) fn effect_of(&self, op: &Op) -> CellEffect {
         self.acts[op.class as usize]
+    }
+
+    /// A register with the same value numbers.
+    pub(crate) fn without_effects(&self) -> Self {
+        let mut values = ValueTable::new(false, 0);
+        values.nodes.clone_from(&self.values.nodes);
+        CellSpec {
+            acts: Vec::with_capacity(self.acts.len()),
+            initial: self.initial,
+            values,
+            pieces: Vec::new(),
+        }
+    }
+
+    /// The writer of each value, given the possible initial values. `None` if there are appends.
+    pub(crate) fn find_writers(&self, ops: &[Op], roots: &[u32]) -> Option<Vec<Writer>> {
+        let mut writers = self
+            .pieces
+            .is_empty()
+            .then(|| vec![Writer::None; self.values.len()])?;
+        roots
+            .iter()
+            .for_each(|&root| writers[root as usize] = Writer::Initial);
+        for (index, op) in (0..).zip(ops) {
+            if let Some(value) = self.effect_of(op).installed_value() {
+                let writer = &mut writers[value as usize];
+                *writer = if *writer == Writer::None {
+                    Writer::One(index)
+                } else {
+                    Writer::Several
+                };
+            }
+        }
+        Some(writers)
+    }
+
+    /// Completes each indeterminate write of a unique value together with the first operation that observed it. The search
+    /// would otherwise try it at every later step. `None` if there is no such write.
+    pub(crate) fn confirm_writes(&self, ops: &[Op], roots: &[u32]) -> Option<Vec<Op>> {
+        ops.iter().find(|op| op.returned == NEVER)?;
+        let writers = self.find_writers(ops, roots)?;
+        let source = |op: &Op| match writers[self.effect_of(op).observed_value()? as usize] {
+            Writer::One(index) if ops[index as usize].returned == NEVER => Some(index as usize),
+            _ => None,
+        };
+        let mut readers = Vec::from_iter(ops.iter().filter(|op| op.required && source(op).is_some()));
+        readers.sort_by_key(|reader| reader.returned);
+        let mut confirmed = (!readers.is_empty()).then(|| ops.to_vec())?;
+        for mut reader in readers {
+            let returned = reader.returned;
+            while let Some(index) = source(reader)
+                && !confirmed[index].required
+                && ops[index].invoked < returned
+            {
+                reader = &ops[index];
+                confirmed[index] = Op {
+                    returned,
+                    required: true,
+                    ..*reader
+                };
+            }
+        }
+        Some(confirmed)
     }
 
     /// Marks the optional writes and compare-and-sets whose values no required operation observes, even through other
@@ -358,7 +432,8 @@ impl ValueTable {
         self.nodes.len()
     }
 
-    fn plain(&mut self) -> u32 {
+    /// A new value that equals no other.
+    pub(crate) fn plain(&mut self) -> u32 {
         self.nodes.push(Node::Plain);
         if self.grows {
             self.paths.push(ROOT);
@@ -424,6 +499,19 @@ impl ValueTable {
             });
             self.nodes.len() as u32 - 1
         })
+    }
+
+    /// The values from which appends can lead to one of `observed`, and one other value of each type.
+    pub(crate) fn prefixes(&mut self, observed: impl Iterator<Item = u32>) -> Vec<u32> {
+        let list = self.child(self.empty_list, ROOT.element, Node::List);
+        let text = self.child(self.empty_text, ROOT.element, Node::Text);
+        let mut found = BTreeSet::from([self.nil, self.plain(), list, text]);
+        for mut value in observed {
+            while value != ROOT.before && found.insert(value) {
+                value = self.paths[value as usize].before;
+            }
+        }
+        found.into_iter().collect()
     }
 
     /// The trie node of a list, or `None` for other values.

@@ -4,7 +4,7 @@ use super::Method;
 use super::cells::{CellEffect, CellSpec};
 use super::methods::race::{RaceResult, Rules, race_methods};
 use super::methods::search::{MAX_IN_FLIGHT, SearchResult};
-use super::methods::{lists, phantom, zones};
+use super::methods::{lists, local, zones};
 use super::problem::{IllegalityEvidence, MethodResult, NumberedModel, Op, Spec};
 use crate::budget::Budget;
 use crate::models::Model;
@@ -66,6 +66,16 @@ impl<M: Model> Decide for NumberedModel<'_, M> {
 /// The maximum number of start states for checking a suffix of a history.
 const MAX_START_STATES: usize = 32;
 
+/// Up to this many operations, shrinking starts from the whole prefix, so that its result does not depend on the method.
+const SHORT_KEY: usize = 500;
+
+/// The indices of the required operations that had completed at this position.
+fn completed_by(ops: &[Op], last: u64) -> Vec<usize> {
+    (0..ops.len())
+        .filter(|&index| ops[index].required && ops[index].returned <= last)
+        .collect()
+}
+
 impl Decide for CellSpec {
     fn decide(&mut self, ops: &mut [Op], method: Method, budget: &Budget) -> MethodOutcome {
         let fast = match method {
@@ -80,6 +90,14 @@ impl Decide for CellSpec {
                         MethodResult::Illegal(vec![self.find_phantom(ops)?].into()),
                         Method::Own,
                     ))
+                })
+                .or_else(|| {
+                    let mut evidence = local::refute(ops, self)?;
+                    if ops.len() <= SHORT_KEY {
+                        evidence =
+                            completed_by(ops, evidence.iter().map(|&index| ops[index].returned).max()?);
+                    }
+                    Some((MethodResult::Illegal(evidence.into()), Method::Own))
                 }),
         };
         match fast {
@@ -97,7 +115,22 @@ impl Decide for CellSpec {
     }
 
     fn race(&mut self, ops: &[Op], roots: &[u32], rules: Rules, budget: &Budget) -> RaceResult {
-        race_from(ops, self, roots, rules, budget)
+        let Some(confirmed) = self.confirm_writes(ops, roots) else {
+            return race_from(ops, self, roots, rules, budget);
+        };
+        let mut raced = race_from(&confirmed, self, roots, rules, budget);
+        match &mut raced.answer {
+            // Indeterminate operations do not count towards that limit.
+            SearchResult::TooWide(_) => return race_from(ops, self, roots, rules, budget),
+            SearchResult::Illegal(stuck) => {
+                let reader = ops
+                    .iter()
+                    .position(|op| op.returned == confirmed[*stuck].returned);
+                *stuck = reader.unwrap_or(*stuck);
+            }
+            SearchResult::Legal | SearchResult::Spent(_) => {}
+        }
+        raced
     }
 
     fn linearize(&mut self, ops: &[Op], method: Method, budget: &Budget) -> Option<Vec<usize>> {
@@ -113,10 +146,20 @@ impl Decide for CellSpec {
     }
 
     fn find_phantom(&self, ops: &[Op]) -> Option<usize> {
-        phantom::find(ops, self)
+        local::find_phantom(ops, self)
     }
 
     fn start_states(&mut self, ops: &[Op], before: &[Op]) -> Option<Vec<u32>> {
+        // Without writes, the method for lists is exact and needs no start states.
+        if !self.pieces.is_empty()
+            && before.len() > SHORT_KEY
+            && before.iter().any(|op| self.is_blind(op.class))
+        {
+            let observed = ops
+                .iter()
+                .filter_map(|op| self.acts[op.class as usize].observed_value());
+            return Some(self.values.prefixes(observed));
+        }
         let mut mentioned = vec![false; self.values.len()];
         for op in ops {
             match self.effect_of(op) {
@@ -130,7 +173,8 @@ impl Decide for CellSpec {
         // Values that no operation observes are interchangeable, so one representative suffices.
         let mut roots = vec![self.initial];
         let mut other = !mentioned[self.initial as usize];
-        mentioned[self.initial as usize] = false;
+        let mut missing = mentioned.clone();
+        missing[self.initial as usize] = false;
         for op in before {
             match self.effect_of(op) {
                 CellEffect::Append(_) => return None,
@@ -138,9 +182,9 @@ impl Decide for CellSpec {
                     let Some(value) = act.installed_value() else {
                         continue;
                     };
-                    if std::mem::take(&mut mentioned[value as usize]) {
+                    if std::mem::take(&mut missing[value as usize]) {
                         roots.push(value);
-                    } else if !other && !roots.contains(&value) {
+                    } else if !other && !mentioned[value as usize] {
                         other = true;
                         roots.push(value);
                     }
@@ -172,18 +216,10 @@ fn decide_by_race<S: Decide>(ops: &[Op], spec: &mut S, method: Method, budget: &
     } = raced;
     let answer = match answer {
         SearchResult::Legal => MethodResult::Legal,
-        SearchResult::Illegal(stuck) => {
-            let last = ops[stuck].returned;
-            let evidence = ops
-                .iter()
-                .enumerate()
-                .filter(|(_, op)| op.required && op.returned <= last);
-            MethodResult::Illegal(IllegalityEvidence {
-                operations: evidence.map(|(index, _)| index).collect(),
-                earliest: raced.earliest,
-                own: None,
-            })
-        }
+        SearchResult::Illegal(stuck) => MethodResult::Illegal(IllegalityEvidence {
+            earliest: raced.earliest,
+            ..completed_by(ops, ops[stuck].returned).into()
+        }),
         SearchResult::Spent(spent) => MethodResult::Unknown(spent.to_string()),
         SearchResult::TooWide(width) => MethodResult::Unknown(format!(
             "{width} operations are concurrent, and the checker supports at most {MAX_IN_FLIGHT}"

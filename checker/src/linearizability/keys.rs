@@ -1,20 +1,21 @@
 //! Drives a check: decides each key, then builds counterexamples for the first few invalid keys.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::cells::CellSpec;
 use super::decide::{Decide, MethodOutcome};
 use super::explain::diagnosis::Diagnosis;
-use super::explain::explanation::WitnessBuilder;
-use super::explain::witness;
+use super::explain::explanation::{WitnessBuilder, find_operations};
+use super::explain::{excerpt, witness};
 use super::merge::{KeyResult, MergedResults};
 use super::methods::one_pass::{self, OnePassVerdict};
 use super::options::{Method, Options};
 use super::partition::{map_in_parallel, partition_by_key};
-use super::problem::{IllegalityEvidence, MethodResult, NumberedModel, Op};
+use super::problem::{IllegalityEvidence, LONG_KEY, MethodResult, NumberedModel, Op};
 use super::verification::verify_key;
 use crate::anomaly::{AnomalyKind, Classified};
+use crate::budget::Spent;
 use crate::history::{History, Key, Operation};
 use crate::lost_write::FinalReads;
 use crate::models::{Decision, Model, Refutation, Unsupported};
@@ -22,6 +23,7 @@ use crate::verdict::Witness;
 
 /// A separate time limit for explaining violations. It is short because it delays the verdict.
 const EXPLANATION_TIME: Duration = Duration::from_millis(500);
+const EXPLANATION_TIME_PER_OPERATION: Duration = Duration::from_micros(2);
 const EXPLANATION_BYTES: u64 = 64 << 20;
 
 /// The result of checking all keys.
@@ -35,6 +37,8 @@ pub(crate) struct KeyResults<'h> {
 
 /// Decides and explains linearizability, without looking for weaker properties.
 pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> KeyResults<'h> {
+    // Methods without a search do not poll the clock, and a caller may check many interpretations of one history.
+    let is_overdue = options.budget.is_overdue();
     let parts = split_by_key(history, model, options);
     let threads = options.threads.get();
     let work = |position: usize, options| KeyTask {
@@ -43,7 +47,9 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
         options,
     };
     let mut merged = MergedResults::default();
-    let checked = map_in_parallel(threads, parts.len(), |position| work(position, options).check());
+    let checked = map_in_parallel(threads, parts.len(), |position| {
+        work(position, options).check(is_overdue)
+    });
     for (checked, part) in checked.into_iter().zip(&parts) {
         merged.add(checked, part.key);
     }
@@ -73,10 +79,9 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
             );
             (loss.witness, Some(diagnosis))
         });
+    let time = EXPLANATION_TIME + EXPLANATION_TIME_PER_OPERATION * history.operations.len() as u32;
     let explaining = Options {
-        budget: options
-            .budget
-            .side_budget(u64::MAX, EXPLANATION_BYTES, EXPLANATION_TIME),
+        budget: options.budget.side_budget(u64::MAX, EXPLANATION_BYTES, time),
         ..options.clone()
     };
     let witnesses = map_in_parallel(threads, invalid.len(), |position| {
@@ -168,8 +173,21 @@ struct KeyTask<'a, M: Model> {
 }
 
 impl<M: Model> KeyTask<'_, M> {
-    fn check(&self) -> Result<KeyResult, Unsupported> {
+    fn check(&self, is_overdue: bool) -> Result<KeyResult, Unsupported> {
         let Some(known) = &self.part.known else {
+            if is_overdue {
+                let answer = MethodResult::Unknown(Spent::Time.to_string());
+                let decided = MethodOutcome {
+                    answer,
+                    method: self.options.method,
+                    states: 0,
+                };
+                return Ok(KeyResult {
+                    decided,
+                    operations: 0,
+                    order: None,
+                });
+            }
             return self.check_all();
         };
         let answer = if known.legal {
@@ -203,7 +221,14 @@ impl<M: Model> KeyTask<'_, M> {
         match self.model.cell() {
             Some(cell) => {
                 let (mut ops, mut spec) = CellSpec::compile_operations(cell, all)?;
-                Ok(self.decide(&mut ops, &mut spec))
+                let mut result = self.decide(&mut ops, &mut spec);
+                if let MethodResult::Illegal(evidence) = &mut result.decided.answer
+                    && ops.len() > LONG_KEY
+                    && self.options.witnesses > 0
+                {
+                    evidence.excerpt = excerpt::select(&ops, &spec, &evidence.operations);
+                }
+                Ok(result)
             }
             None => {
                 let (mut ops, mut spec) = NumberedModel::compile_operations(self.model, all)?;
@@ -261,9 +286,8 @@ impl<M: Model> KeyTask<'_, M> {
         let answer = match self.model.decide(&self.part.operations, budget) {
             Some(Decision::Legal) => MethodResult::Legal,
             Some(Decision::Illegal(refutation)) => MethodResult::Illegal(IllegalityEvidence {
-                operations: Vec::new(),
-                earliest: false,
                 own: Some(refutation),
+                ..Vec::new().into()
             }),
             None if *method == Method::Own => {
                 MethodResult::Unknown(format!("the method `{}` does not apply", method.name()))
@@ -291,24 +315,47 @@ impl<M: Model> KeyTask<'_, M> {
         if let Some(refutation) = evidence.own {
             return self.explain_own(refutation);
         }
+        if let Some(explained) = evidence
+            .excerpt
+            .as_ref()
+            .and_then(|ids| self.explain_excerpt(ids))
+        {
+            return Some(explained);
+        }
         let all = self.part.operations.iter().copied();
         match self.model.cell() {
             Some(cell) => {
                 let (mut ops, mut spec) = CellSpec::compile_operations(cell, all).ok()?;
                 spec.share_classes(&mut ops);
-                Some(self.build_witness(&ops, &mut spec, evidence))
+                Some(self.build_witness(&self.part.operations, &ops, &mut spec, evidence))
             }
             None => {
                 let (ops, mut spec) = NumberedModel::compile_operations(self.model, all).ok()?;
-                Some(self.build_witness(&ops, &mut spec, evidence))
+                Some(self.build_witness(&self.part.operations, &ops, &mut spec, evidence))
             }
+        }
+    }
+
+    /// `None` unless the operations with these ids are illegal by themselves.
+    fn explain_excerpt(&self, ids: &[usize]) -> Option<(Witness, Option<Diagnosis>)> {
+        let operations = find_operations(&self.part.operations, ids.iter().copied());
+        let (mut ops, mut spec) =
+            CellSpec::compile_operations(self.model.cell()?, operations.iter().copied()).ok()?;
+        spec.share_classes(&mut ops);
+        match spec
+            .decide(&mut ops, Method::Cheapest, &self.options.budget)
+            .answer
+        {
+            MethodResult::Illegal(evidence) => {
+                Some(self.build_witness(&operations, &ops, &mut spec, evidence))
+            }
+            MethodResult::Legal | MethodResult::Unknown(_) => None,
         }
     }
 
     /// Builds a witness from the core and the sentences of the model's refutation.
     fn explain_own(&self, refutation: Refutation) -> Option<(Witness, Option<Diagnosis>)> {
-        let in_core = |operation: &&Operation| refutation.core.contains(&operation.id);
-        let core: Vec<&Operation> = self.part.operations.iter().copied().filter(in_core).collect();
+        let core = find_operations(&self.part.operations, BTreeSet::from_iter(refutation.core));
         let (ops, _) = NumberedModel::compile_operations(self.model, core.iter().copied()).ok()?;
         let diagnosis = Diagnosis::new(AnomalyKind::NoLegalOrder, refutation.what, refutation.sentence);
         Some(WitnessBuilder::new(&core, &ops, self.model).build_from_all(self.part.key, diagnosis))
@@ -317,13 +364,20 @@ impl<M: Model> KeyTask<'_, M> {
     /// The counterexample, and its diagnosis.
     fn build_witness<S: Decide>(
         &self,
+        operations: &[&Operation],
         ops: &[Op],
         spec: &mut S,
         evidence: IllegalityEvidence,
     ) -> (Witness, Option<Diagnosis>) {
-        let builder = WitnessBuilder::new(&self.part.operations, ops, self.model);
+        let builder = WitnessBuilder::new(operations, ops, self.model);
         let sources = |kernel: &[usize]| builder.find_sources(kernel);
         let kernel = witness::minimise_evidence(ops, spec, evidence, &self.options.budget, sources);
-        builder.explain_kernel(&kernel, self.part.key)
+        // An excerpt lacks the failed write that distinguishes a dirty read from a phantom value.
+        let operations = if kernel.ops.len() == 1 {
+            &self.part.operations
+        } else {
+            operations
+        };
+        WitnessBuilder::new(operations, ops, self.model).explain_kernel(&kernel, self.part.key)
     }
 }

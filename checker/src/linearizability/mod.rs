@@ -58,7 +58,7 @@
 //! **Own methods** belong to a model ([`Model::decide`]). Queues, stacks and unordered queues with unique values are decided
 //! from the intervals in which each value must be present. Sets are decided per element or from the contents of their reads,
 //! and versioned registers from their versions. [`models`](crate::models) gives the conditions. A register read of a value that
-//! was never written is also reported under this method.
+//! was overwritten or never written is also reported under this method, which precedes the search.
 //!
 //! **Frontier.** This is just-in-time linearization. It processes the events in order and keeps every *configuration* that the
 //! history so far allows. A configuration is a model state plus the set of in-flight operations that have taken effect.
@@ -89,7 +89,7 @@
 //! An `invalid` key comes with a [`Witness`]. It has the first operation whose result no order explains, a minimal set of
 //! operations that proves the violation, the writes that they observed, an explanation, and the longest legal orders with the
 //! reason why each ends. Its operations have no legal order even if every other operation of the history is optional, so
-//! nothing that was omitted could explain them.
+//! nothing that was omitted could explain them. On a key with more than 10,000 operations, there may be an earlier violation.
 //!
 //! # Reading the source
 //!
@@ -129,3 +129,4 @@ pub use crate::verdict::Linearization;
 
 pub(crate) use keys::check_keys;
 pub(crate) use partition::{map_in_parallel, partition_by_key};
+pub(crate) use problem::LONG_KEY;

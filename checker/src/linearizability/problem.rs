@@ -8,6 +8,9 @@ use crate::models::{Model, Refutation, Unsupported};
 /// The `returned` of an operation that may take effect at any later time.
 pub(crate) const NEVER: u64 = u64::MAX;
 
+/// Above this many operations on a key, diagnostics omit the steps that cost many times as much as the verdict.
+pub(crate) const LONG_KEY: usize = 10_000;
+
 /// One operation of a problem.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Op {
@@ -112,9 +115,9 @@ impl<'m, M: Model> NumberedModel<'m, M> {
                 if let Some(after) = self.step(state, class).filter(|after| !reached.contains(after)) {
                     reached.push(after);
                 }
-            }
-            if reached.len() > most {
-                return None;
+                if reached.len() > most {
+                    return None;
+                }
             }
             next += 1;
         }
@@ -194,6 +197,8 @@ pub(crate) struct IllegalityEvidence {
     pub earliest: bool,
     /// The refutation from the model's own method, which includes its explanation.
     pub own: Option<Refutation>,
+    /// The ids of a part of a long key that probably has the violation.
+    pub excerpt: Option<Box<[usize]>>,
 }
 
 impl From<Vec<usize>> for IllegalityEvidence {
@@ -202,6 +207,7 @@ impl From<Vec<usize>> for IllegalityEvidence {
             operations,
             earliest: false,
             own: None,
+            excerpt: None,
         }
     }
 }

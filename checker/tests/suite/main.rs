@@ -11,6 +11,7 @@ mod evidence;
 mod generate;
 mod holders;
 mod levels;
+mod long_histories;
 mod messaging;
 mod mutations;
 mod named_models;

@@ -7,7 +7,8 @@ use std::ops::Range;
 
 use perjury_checker::models::{Cell, Model};
 use perjury_checker::{
-    Function, History, Method, Operation, Options, Outcome, Value, Verdict, Witness, check, verify,
+    Function, History, HistoryBuilder, Method, Operation, Options, Outcome, Value, Verdict, Witness, check,
+    verify,
 };
 use support::{Kind, Rng, Shape, draw, linearizable, linearizable_if, ordered};
 
@@ -99,7 +100,9 @@ fn agree(model: &Cell, kind: Kind, values: Option<u64>, methods: &[Method], seed
                 let unnamed = |operation: &Operation| {
                     operation.precondition_failed() && operation.completion.observed.is_none()
                 };
-                if kind == Kind::Register || (values.is_none() && !witness.operations.iter().any(unnamed)) {
+                if kind == Kind::Register
+                    || (values.is_none() && kind != Kind::Deletes && !witness.operations.iter().any(unnamed))
+                {
                     let mut redundant = redundant(witness, &sources, kind == Kind::AppendList);
                     if values.is_some() {
                         // An operation that the proof needs may serve to rule out an omitted writer.
@@ -355,6 +358,53 @@ fn methods_match_oracle_on_key_value_stores() {
         &[Method::Cheapest, Method::Search, Method::Frontier],
         7,
     );
+}
+
+#[test]
+fn methods_match_oracle_on_registers_with_deletes() {
+    for values in [None, Some(6)] {
+        agree(&Cell::key_value(), Kind::Deletes, values, &FOR_CELLS[..3], 10);
+    }
+}
+
+/// Puts small histories after a long prefix that leaves the key absent.
+#[test]
+fn counterexamples_of_long_keys_match_oracle() {
+    let mut prefix = HistoryBuilder::default();
+    for f in ["read"; 10_000].into_iter().chain(["delete"; 600]) {
+        prefix.invoke(0, 0, f, "x", Value::Nil).unwrap();
+        prefix.complete(0, 0, Outcome::Ok, Value::Nil).unwrap();
+    }
+    let mut long = prefix.finish();
+    let (length, key) = (long.operations.len(), long.operations[0].key.clone());
+    let shapes = [
+        shapes(Kind::Deletes, None),
+        shapes(Kind::Deletes, Some(4)),
+        shapes(Kind::KeyValue, Some(3)),
+    ]
+    .concat();
+    for round in rounds().step_by(23) {
+        let small = draw(&shapes[round as usize % shapes.len()], &mut rng(11, round));
+        long.operations.truncate(length);
+        for mut operation in small.operations.iter().cloned() {
+            (operation.id, operation.key) = (operation.id + length, key.clone());
+            for moment in operation.completion.at.iter_mut().chain([&mut operation.invoked]) {
+                moment.index += 2 * length as u64;
+            }
+            long.operations.push(operation);
+        }
+        let finding = check(&long, &Cell::key_value(), &Options::default());
+        if linearizable(&Vec::from_iter(&small.operations), false) {
+            assert_eq!(finding.verdict, Verdict::Valid, "{}", show(&small));
+        } else {
+            let shown = finding.witnesses[0]
+                .operations
+                .iter()
+                .filter(|one| one.completion.outcome != Outcome::Info);
+            let kept = Vec::from_iter(shown.filter_map(|one| one.id.checked_sub(length)));
+            assert!(!weakened(&small, &kept, false), "{kept:?} {}", show(&small));
+        }
+    }
 }
 
 /// Replaces each element with a string, and each list with the concatenation of its strings.

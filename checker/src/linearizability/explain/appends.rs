@@ -1,5 +1,9 @@
 //! Classifies anomalies of appends: lost, duplicated, reordered, stale or phantom elements.
 
+use std::sync::Arc;
+
+use rustc_hash::FxHashSet;
+
 use super::diagnosis::{Diagnosis, WitnessContext, describe_gap};
 use crate::anomaly::AnomalyKind;
 use crate::history::{Function, Operation, Outcome, Value};
@@ -15,11 +19,11 @@ impl<'a> WitnessContext<'a> {
     }
 
     /// The elements of the list that an operation saw, or the pieces of the text.
-    pub(crate) fn observed_elements(&self, operation: &Operation) -> Option<Vec<Value>> {
+    pub(crate) fn observed_elements(&self, operation: &Operation) -> Option<Arc<[Value]>> {
         match (self.observed_value(operation)?, &self.pieces) {
-            (Value::List(elements), _) => Some(elements.to_vec()),
+            (Value::List(elements), _) => Some(elements),
             (Value::Text(text), Some(pieces)) => match pieces.split_text(&text) {
-                Decomposition::One(elements) => Some(elements),
+                Decomposition::One(elements) => Some(elements.into()),
                 Decomposition::None | Decomposition::Several => None,
             },
             _ => None,
@@ -28,9 +32,15 @@ impl<'a> WitnessContext<'a> {
 
     /// The operation that appended an element, or may have.
     pub(crate) fn find_appender(&self, element: &Value) -> Option<&'a Operation> {
-        let appends =
-            |operation: &&&Operation| self.action(operation) == Some(CellAction::Append(element.clone()));
-        self.operations.iter().find(appends).copied()
+        let appenders = self.appenders.get_or_init(|| {
+            let is_append = |one: &&Operation| matches!(self.action(one), Some(CellAction::Append(_)));
+            let appends = self.operations.iter().copied().rev().filter(is_append);
+            // A vector's known length saves the map from growing.
+            Vec::from_iter(appends.map(|append| (&append.argument, append)))
+                .into_iter()
+                .collect()
+        });
+        appenders.get(element).copied()
     }
 
     /// Diagnoses a violation on a key with appends.
@@ -62,10 +72,8 @@ impl<'a> WitnessContext<'a> {
     }
 
     fn diagnose_duplicate(&self, list: &[Value]) -> Option<Diagnosis> {
-        let (_, twice) = list
-            .iter()
-            .enumerate()
-            .find(|(position, element)| list[..*position].contains(element))?;
+        let mut seen = FxHashSet::with_capacity_and_hasher(list.len(), Default::default());
+        let twice = list.iter().find(|element| !seen.insert(*element))?;
         let appends =
             |operation: &&&Operation| self.action(operation) == Some(CellAction::Append(twice.clone()));
         (self.operations.iter().filter(appends).count() <= 1).then(|| {
@@ -85,40 +93,41 @@ impl<'a> WitnessContext<'a> {
     fn diagnose_unknown_element(&self, list: &[Value]) -> Option<Diagnosis> {
         let brief = words::name_operation(self.culprit);
         let initial = self.cell_elements();
-        let appended = list.iter().filter(|element| !initial.contains(element));
-        for element in appended {
-            let text = words::short_value(element);
-            let Some(append) = self.find_appender(element) else {
-                let failed = |operation: &&&Operation| {
-                    operation.f == Function::Append
-                        && operation.completion.outcome == Outcome::Fail
-                        && operation.argument == *element
-                };
-                return Some(match self.operations.iter().find(failed) {
-                    Some(failed) => Diagnosis::new(
-                        AnomalyKind::AbortedRead,
-                        self.attribute_to_culprit("a dirty read"),
-                        format!(
-                            "{brief} saw {text}, but {} had failed: a dirty read.",
-                            words::name_operation(failed)
-                        ),
-                    ),
-                    None => Diagnosis::new(
-                        AnomalyKind::PhantomValue,
-                        self.attribute_to_culprit("a phantom value read"),
-                        format!("{brief} saw {text}, which was never appended: a phantom value."),
-                    ),
-                });
+        let is_explained = |element: &&Value| {
+            self.find_appender(element)
+                .is_some_and(|append| append.invoked.index <= self.culprit.returned())
+        };
+        let element = list
+            .iter()
+            .find(|element| !is_explained(element) && !initial.contains(element))?;
+        let text = words::short_value(element);
+        if self.find_appender(element).is_none() {
+            let failed = |operation: &&&Operation| {
+                operation.f == Function::Append
+                    && operation.completion.outcome == Outcome::Fail
+                    && operation.argument == *element
             };
-            if append.invoked.index > self.culprit.returned() {
-                return Some(Diagnosis::new(
-                    AnomalyKind::FutureRead,
-                    self.attribute_to_culprit("a read from the future"),
-                    format!("{brief} saw {text} before its append was invoked."),
-                ));
-            }
+            return Some(match self.operations.iter().find(failed) {
+                Some(failed) => Diagnosis::new(
+                    AnomalyKind::AbortedRead,
+                    self.attribute_to_culprit("a dirty read"),
+                    format!(
+                        "{brief} saw {text}, but {} had failed: a dirty read.",
+                        words::name_operation(failed)
+                    ),
+                ),
+                None => Diagnosis::new(
+                    AnomalyKind::PhantomValue,
+                    self.attribute_to_culprit("a phantom value read"),
+                    format!("{brief} saw {text}, which was never appended: a phantom value."),
+                ),
+            });
         }
-        None
+        Some(Diagnosis::new(
+            AnomalyKind::FutureRead,
+            self.attribute_to_culprit("a read from the future"),
+            format!("{brief} saw {text} before its append was invoked."),
+        ))
     }
 
     fn cell_elements(&self) -> Vec<Value> {
@@ -155,10 +164,12 @@ impl<'a> WitnessContext<'a> {
             .find(|operation| operation.returned() < culprit.invoked.index)?;
         let present = self.observed_elements(culprit)?;
         let known = match self.action(earlier)? {
-            CellAction::Append(element) => vec![element],
+            CellAction::Append(element) => [element].into(),
             _ => self.observed_elements(earlier)?,
         };
-        let element = known.into_iter().find(|element| !present.contains(element))?;
+        let mut missing = FxHashSet::from_iter(known.iter());
+        present.iter().for_each(|element| _ = missing.remove(element));
+        let element = known.iter().find(|element| missing.contains(element))?.clone();
         let append = self
             .find_appender(&element)
             .filter(|append| append.completion.outcome == Outcome::Ok)?;
@@ -195,7 +206,12 @@ impl<'a> WitnessContext<'a> {
     /// An acknowledged append that the culprit did not see.
     fn diagnose_missing_append(&self) -> Option<Diagnosis> {
         let culprit = self.culprit;
-        let lacks = |element: &Value| self.shows_element(culprit, element) == Some(false);
+        let list = self.observed_elements(culprit);
+        let present = list.as_deref().map(FxHashSet::from_iter);
+        let lacks = |element: &Value| match &present {
+            Some(present) => !present.contains(element),
+            None => self.shows_element(culprit, element) == Some(false),
+        };
         let (append, element) =
             self.essential
                 .iter()

@@ -1,5 +1,9 @@
 //! Classifies the violation in a cell's counterexample.
 
+use std::cell::OnceCell;
+
+use rustc_hash::FxHashMap;
+
 use crate::anomaly::AnomalyKind;
 use crate::history::{Function, Operation, Outcome, Value};
 use crate::linearizability::pieces::Pieces;
@@ -8,6 +12,8 @@ use crate::words;
 
 /// The longest list whose appends are shown one by one.
 const SHOWN_APPENDS: usize = 8;
+/// The most reads for which the history is scanned for a failed writer.
+const MAX_DIRTY_READS: usize = 16;
 
 /// The diagnosis of a violation.
 pub(crate) struct Diagnosis {
@@ -56,6 +62,10 @@ pub(crate) struct WitnessContext<'a> {
     pub(crate) culprit: &'a Operation,
     /// The appended pieces, if strings can be checked as lists of them.
     pub(crate) pieces: Option<Pieces>,
+    /// The possible writers of each value that an essential operation observed.
+    writers: OnceCell<FxHashMap<Value, Vec<&'a Operation>>>,
+    /// The first possible append of each element.
+    pub(super) appenders: OnceCell<FxHashMap<&'a Value, &'a Operation>>,
 }
 
 impl<'a> WitnessContext<'a> {
@@ -70,6 +80,8 @@ impl<'a> WitnessContext<'a> {
             operations,
             essential,
             culprit,
+            writers: OnceCell::new(),
+            appenders: OnceCell::new(),
             pieces: Pieces::new(&cell.init(), operations.iter().copied()),
         }
     }
@@ -95,12 +107,26 @@ impl<'a> WitnessContext<'a> {
         }
     }
 
-    /// Operations that may have written a value: those that did, or whose outcome is unknown.
+    /// The operations that may have written a value that an essential operation observed, in invocation order.
+    fn writers_of(&self, value: &Value) -> &[&'a Operation] {
+        let writers = self.writers.get_or_init(|| {
+            let observed = self.essential.iter().filter_map(|one| self.observed_value(one));
+            let mut writers = FxHashMap::from_iter(observed.map(|value| (value, Vec::new())));
+            for &operation in self.operations {
+                if let Some(same) = self
+                    .written_value(operation)
+                    .and_then(|value| writers.get_mut(&value))
+                {
+                    same.push(operation);
+                }
+            }
+            writers
+        });
+        writers.get(value).map_or(&[], Vec::as_slice)
+    }
+
     fn find_writers(&self, value: &Value) -> impl Iterator<Item = &'a Operation> {
-        self.operations
-            .iter()
-            .copied()
-            .filter(move |operation| self.written_value(operation).as_ref() == Some(value))
+        self.writers_of(value).iter().copied()
     }
 
     /// The failed operations that tried to write a value.
@@ -130,9 +156,14 @@ impl<'a> WitnessContext<'a> {
             if let Some(value) = self.observed_value(operation) {
                 // Prefer the last possible writer, and fall back to a failed one.
                 let in_time = |writer: &&Operation| writer.invoked.index < operation.returned();
-                let possible = self.find_writers(&value).filter(in_time).last();
-                let initial = value == self.cell.init();
-                let failed = || self.failed_writers(&value).find(in_time).filter(|_| !initial);
+                let writers = self.writers_of(&value);
+                let possible = writers[..writers.partition_point(in_time)].last().copied();
+                let may_be_dirty = value != self.cell.init() && self.essential.len() <= MAX_DIRTY_READS;
+                let failed = || {
+                    may_be_dirty
+                        .then(|| self.failed_writers(&value).find(in_time))
+                        .flatten()
+                };
                 sources.extend(possible.or_else(failed));
             }
         }

@@ -15,6 +15,22 @@ const SHOWN_OPERATIONS: usize = 12;
 /// The maximum number of indeterminate operations named.
 const SHOWN_PENDING: usize = 3;
 
+/// Looks up operations by id.
+pub(crate) fn find_operations<'a>(
+    operations: &[&'a Operation],
+    ids: impl IntoIterator<Item = usize>,
+) -> Vec<&'a Operation> {
+    let find = |id| {
+        operations
+            .binary_search_by_key(&id, |operation| operation.id)
+            .ok()
+    };
+    ids.into_iter()
+        .filter_map(find)
+        .map(|position| operations[position])
+        .collect()
+}
+
 /// Turns kernels into witnesses.
 pub(crate) struct WitnessBuilder<'a, M: Model> {
     /// All operations of the key.
@@ -34,16 +50,7 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
     }
 
     fn essential_operations(&self, kernel: &[usize]) -> Vec<&'a Operation> {
-        let find = |id: usize| {
-            self.operations
-                .binary_search_by_key(&id, |operation| operation.id)
-                .ok()
-        };
-        kernel
-            .iter()
-            .filter_map(|&index| find(self.ops[index].id))
-            .map(|position| self.operations[position])
-            .collect()
+        find_operations(self.operations, kernel.iter().map(|&index| self.ops[index].id))
     }
 
     fn context_for<'s>(&'s self, essential: &'s [&'a Operation]) -> Option<WitnessContext<'s>> {
@@ -209,7 +216,11 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
     ) -> (Witness, Option<Diagnosis>) {
         shown.sort_by_cached_key(|operation| operation.id);
         shown.dedup_by_key(|operation| operation.id);
-        let mut story = words::describe_operations(shown.iter().copied().take(SHOWN_OPERATIONS));
+        // Of a prefix that could not be shrunk, the end is the most relevant.
+        let end = shown
+            .partition_point(|one| may_not_be_minimal && culprit.is_some_and(|culprit| one.id <= culprit.id));
+        let described = &shown[end.saturating_sub(SHOWN_OPERATIONS)..];
+        let mut story = words::describe_operations(described.iter().copied().take(SHOWN_OPERATIONS));
         if shown.len() > SHOWN_OPERATIONS {
             story.push(format!(
                 "The counterexample has {}.",
@@ -225,7 +236,7 @@ impl<'a, M: Model> WitnessBuilder<'a, M> {
             story.push("This counterexample may not be minimal: shrinking stopped at its limit.".to_owned());
         }
         story.extend(culprit.and_then(|culprit| self.describe_unknown_outcomes(culprit)));
-        let orders = match self.orders_mislead(&shown) {
+        let orders = match shown.len() > orders::MAX_OPERATIONS || self.orders_mislead(&shown) {
             true => Vec::new(),
             false => orders::longest_orders(&shown, self.model),
         };

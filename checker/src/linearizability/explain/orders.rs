@@ -6,22 +6,19 @@ use crate::verdict::{Order, Placed, Stuck};
 use crate::words;
 
 /// The most operations whose orders are enumerated.
-const MAX_OPERATIONS: usize = 24;
+pub(super) const MAX_OPERATIONS: usize = 24;
 /// The most steps that the enumeration takes.
 const MAX_STEPS: usize = 50_000;
 /// The most orders that are shown.
 const MAX_ORDERS: usize = 3;
 
-/// The longest legal orders of some operations of a key; none for too many operations.
+/// The longest legal orders of some operations of a key.
 ///
 /// A witness omits most earlier operations, so few or none of its own may be legal in the model's initial state, for
 /// example if it begins with a compare-and-set or a long list. The orders then start from the [`Model::precondition`]
 /// of one operation, and record that state. Start states that make the whole witness legal are skipped: it is illegal
 /// whatever came before, so the object cannot have been in such a state.
 pub(crate) fn longest_orders<M: Model>(operations: &[&Operation], model: &M) -> Vec<Order> {
-    if operations.len() > MAX_OPERATIONS {
-        return Vec::new();
-    }
     let actions = operations
         .iter()
         .map(|operation| model.action(operation).ok().flatten())

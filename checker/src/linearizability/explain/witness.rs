@@ -14,7 +14,7 @@ use crate::linearizability::Method;
 use crate::linearizability::decide::Decide;
 use crate::linearizability::methods::race::Rules;
 use crate::linearizability::methods::search::SearchResult;
-use crate::linearizability::problem::{IllegalityEvidence, MethodResult, Op};
+use crate::linearizability::problem::{IllegalityEvidence, LONG_KEY, MethodResult, Op};
 
 // A proven violation is explained even after the deadline, though with more operations. These limits bound the cost.
 
@@ -64,13 +64,13 @@ pub(crate) fn minimise_evidence<S: Decide>(
     minimiser.ops = &ops;
     kernel.retain(|&index| ops.get(index).is_some_and(|op| op.required));
     // The evidence may lack the read that proves that an indeterminate operation took effect.
-    if kernel.is_empty() || !minimiser.kernel_suffices(&kernel) {
+    if kernel.is_empty() || kernel.len() > LONG_KEY || !minimiser.kernel_suffices(&kernel) {
         kernel = (0..ops.len()).filter(|&index| ops[index].required).collect();
         kernel = minimiser.shortest_tail(kernel);
     }
     minimiser.weaken_operations(&mut kernel);
     for _ in 0..MAX_ROUNDS {
-        if budget.expired() {
+        if budget.expired() || kernel.len() >= MOST_WITH_SOURCES || ops.len() > LONG_KEY {
             break;
         }
         let known = |index: &usize| ops.get(*index).is_some_and(|op| op.required) && !kernel.contains(index);
@@ -111,14 +111,16 @@ struct Minimiser<'a, S: Decide> {
 }
 
 impl<S: Decide> Minimiser<'_, S> {
-    /// The shortest prefix of the history that is illegal, and evidence from it.
+    /// The shortest prefix of the history that is illegal, and evidence from it. For a long key, any illegal prefix will do.
     fn earliest_illegal_prefix(&mut self, evidence: IllegalityEvidence) -> (Vec<Op>, Vec<usize>) {
         let IllegalityEvidence {
-            operations: evidence,
+            operations: mut evidence,
             earliest,
             ..
         } = evidence;
-        if earliest {
+        evidence.dedup();
+        let is_complete = !evidence.is_empty() && evidence.iter().all(|&index| self.ops[index].required);
+        if earliest || is_complete && self.ops.len() > LONG_KEY {
             let last = evidence
                 .iter()
                 .map(|&index| self.ops[index].returned)
@@ -149,7 +151,7 @@ impl<S: Decide> Minimiser<'_, S> {
         let end = returns.len().saturating_sub(1);
         let (mut low, mut high) = (0, known(&best.0, &best.1).unwrap_or(end).min(end));
         let mut stride = 1;
-        while low < high {
+        while low < high && !self.budget.expired() {
             let middle = if low > 0 {
                 low + (high - low) / 2
             } else {
@@ -267,7 +269,13 @@ impl<S: Decide> Minimiser<'_, S> {
         before.sort_unstable_by_key(|op| op.invoked);
         let decided = self.spec.decide(&mut before, Method::Cheapest, attempt);
         self.states += decided.states;
-        self.gave_up |= matches!(decided.answer, MethodResult::Unknown(_));
+        if matches!(decided.answer, MethodResult::Unknown(_)) {
+            self.gave_up = true;
+            // Every further attempt would have to search the same long prefix.
+            if before.len() > LONG_KEY {
+                self.states += MAX_TOTAL_STATES;
+            }
+        }
         matches!(decided.answer, MethodResult::Illegal(_))
     }
 }

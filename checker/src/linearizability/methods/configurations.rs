@@ -131,6 +131,9 @@ impl<const N: usize> ConfigurationSet<N> {
 
     /// Extends each configuration's usage counts to `stride` entries, with zeros.
     pub(crate) fn add_counter(&mut self, stride: usize) {
+        if stride <= self.stride {
+            return;
+        }
         let mut used = Vec::with_capacity(self.configs.len() * stride);
         for index in 0..self.configs.len() {
             used.extend_from_slice(self.used_counts(index));

@@ -57,6 +57,9 @@ pub(crate) struct TrailEntry {
     pub what: u32,
 }
 
+/// Each successor has a count per pending class, so those of one configuration can exceed the memory limit.
+const SUCCESSORS_PER_CHARGE: usize = 64;
+
 pub(crate) const PENDING: u32 = 1 << 31;
 pub(crate) const NONE: u32 = u32::MAX;
 
@@ -127,8 +130,13 @@ impl<const N: usize> Frontier<N> {
             counted,
             cost,
         });
+        self.reserve_pending(self.pending.len());
+    }
+
+    /// Makes room for this many classes, so that announcing each does not copy all counts.
+    pub(crate) fn reserve_pending(&mut self, classes: usize) {
         for set in [&mut self.now, &mut self.next, &mut self.forced] {
-            set.add_counter(self.pending.len());
+            set.add_counter(classes);
         }
     }
 
@@ -229,7 +237,7 @@ impl<const N: usize> Frontier<N> {
                 }
                 used.clear();
                 used.extend_from_slice(self.forced.used_counts(index));
-                self.expand_by_one(spec, config, &mut used, slot);
+                self.expand_by_one(spec, config, &mut used, slot, charge)?;
             }
             index += 1;
         }
@@ -298,7 +306,8 @@ impl<const N: usize> Frontier<N> {
         config: Configuration<N>,
         used: &mut [u16],
         own: u32,
-    ) {
+        charge: &mut impl FnMut(u64) -> bool,
+    ) -> Result<(), StepError> {
         for slot in set_bits(self.waiting_slots(&config)) {
             if slot != own && self.yields_to_twin(&config, slot) {
                 continue;
@@ -314,6 +323,7 @@ impl<const N: usize> Frontier<N> {
             self.apply_forced_effects(spec, &mut after, blind, slot);
             self.reach_configuration(after, Some(used), 0, own);
         }
+        let mut successors = 0;
         for position in 0..self.pending.len() {
             let PendingClass {
                 class,
@@ -343,7 +353,12 @@ impl<const N: usize> Frontier<N> {
             used[position] += u16::from(counted);
             self.reach_configuration(after, Some(used), 0, own);
             used[position] -= u16::from(counted);
+            successors += 1;
+            if successors % SUCCESSORS_PER_CHARGE == 0 && !charge(self.bytes()) {
+                return Err(StepError::Limit);
+            }
         }
+        Ok(())
     }
 
     /// Applies the consequences of an effect.

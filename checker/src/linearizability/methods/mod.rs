@@ -2,7 +2,7 @@
 //!
 //! | file | idea | applies to |
 //! |---|---|---|
-//! | `phantom.rs` | a value that was never written cannot be read; only refutes | all registers |
+//! | `local.rs` | a value that was overwritten or never written cannot be read; only refutes | all registers |
 //! | `lists.rs` | reads reveal the order of appends, which must respect real time | lists of unique elements |
 //! | `zones.rs` | a write and its reads occupy an interval; intervals must not conflict | registers with unique values |
 //! | `one_pass.rs`, `slots.rs` | zones in a single pass, for speed | reads and writes of integers |
@@ -17,8 +17,8 @@
 mod configurations;
 pub(super) mod frontier;
 pub(super) mod lists;
+pub(super) mod local;
 pub(super) mod one_pass;
-pub(super) mod phantom;
 pub(super) mod race;
 pub(super) mod search;
 mod slots;

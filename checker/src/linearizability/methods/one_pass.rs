@@ -20,7 +20,7 @@ use rustc_hash::FxHashMap;
 
 use super::slots::{EMPTY, NEVER, NONE, SlotTable, ValueSlot};
 use crate::history::{Function, History, Key, Operation, Outcome, Value};
-use crate::linearizability::map_in_parallel;
+use crate::linearizability::{LONG_KEY, map_in_parallel};
 use crate::models::{Cell, Model};
 
 /// The result for one key.
@@ -42,6 +42,8 @@ pub(crate) struct PassResult<'h> {
 
 /// A key with more conflicts than this falls back to the general path.
 const MAX_CONFLICTS: usize = 4096;
+/// A long key is explained from this many of its first conflicts.
+const FIRST_CONFLICTS: usize = 64;
 
 /// Up to this many keys, the pass fills their tables directly instead of buffering operations.
 const FEW_KEYS: usize = 4;
@@ -481,7 +483,7 @@ fn has_conflict(zones: &[u64]) -> bool {
     clash
 }
 
-/// The sorted lower ends of all conflicting zones, or `None` if there are too many.
+/// The sorted lower ends of the conflicting zones, or `None` if there are too many.
 fn find_conflicts(zones: &[u64]) -> Option<Vec<u32>> {
     let mut open: Vec<(u32, u32)> = Vec::new();
     let mut found = Vec::new();
@@ -495,6 +497,9 @@ fn find_conflicts(zones: &[u64]) -> Option<Vec<u32>> {
         }
         if forward {
             open.push((lower, upper));
+        }
+        if zones.len() > LONG_KEY && found.len() > 2 * FIRST_CONFLICTS {
+            break;
         }
         if found.len() > 2 * MAX_CONFLICTS || open.len() > MAX_CONFLICTS {
             return None;

@@ -234,6 +234,7 @@ impl<'a, const N: usize> Race<'a, N> {
         let trace = self.rules.order || (!exact && self.counted.contains(&false));
         let mut frontier = Frontier::new(self.roots, most, trace);
         let EventOrder { pending, supply, .. } = self.plan;
+        frontier.reserve_pending(pending.len());
         for ((&class, &supply), &counted) in pending.iter().zip(supply).zip(&self.counted) {
             frontier.announce_pending(spec, class, counted || exact, PRICE / supply.max(1));
         }

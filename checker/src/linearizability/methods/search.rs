@@ -55,7 +55,7 @@ pub(crate) struct SearchEvent {
 
 /// The events in order. `ops` is in invocation order, so only completions need sorting, and their positions are usually
 /// dense enough for a bucket sort.
-fn ordered_events(ops: &[Op]) -> Vec<SearchEvent> {
+pub(super) fn ordered_events(ops: &[Op]) -> Vec<SearchEvent> {
     let completed = |(_, op): &(usize, &Op)| op.returned != NEVER;
     let count = ops.len() + ops.iter().enumerate().filter(completed).count();
     let mut steps = Vec::with_capacity(count);
@@ -74,14 +74,17 @@ fn ordered_events(ops: &[Op]) -> Vec<SearchEvent> {
             places[(op.returned - first) as usize] = index as u32;
         }
         completions.extend(places.into_iter().filter(|&index| index != u32::MAX));
-    } else {
+    }
+    // Buckets lose completions that share a position, as a write does with the read that confirms it.
+    if ops.len() + completions.len() < count {
+        completions.clear();
         completions.extend(
             ops.iter()
                 .enumerate()
                 .filter(completed)
                 .map(|(index, _)| index as u32),
         );
-        completions.sort_unstable_by_key(|&index| ops[index as usize].returned);
+        completions.sort_by_key(|&index| ops[index as usize].returned);
     }
     let mut completions = completions.into_iter().peekable();
     for (index, op) in ops.iter().enumerate() {

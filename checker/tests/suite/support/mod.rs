@@ -33,6 +33,8 @@ impl Rng {
 pub enum Kind {
     Register,
     CasRegister,
+    /// A compare-and-set register with deletes.
+    Deletes,
     AppendList,
     KeyValue,
 }
@@ -116,15 +118,15 @@ pub fn draw(shape: &Shape, rng: &mut Rng) -> History {
             };
             let (f, argument) = match (shape.kind, rng.below(10)) {
                 (Kind::Register, 0..5) => (Function::Write, fresh(rng)),
-                (Kind::CasRegister, 0..3) => (Function::Write, fresh(rng)),
-                (Kind::CasRegister, 3..7) => {
+                (Kind::CasRegister | Kind::Deletes, 0..3) => (Function::Write, fresh(rng)),
+                (Kind::CasRegister, 3..7) | (Kind::Deletes, 3..5) => {
                     let pair = vec![known(rng, &state, high), fresh(rng)];
                     (Function::Cas, Value::from(pair))
                 }
                 (Kind::AppendList, 0..5) => (Function::Append, fresh(rng)),
                 (Kind::KeyValue, 0..2) => (Function::Write, text(&fresh(rng))),
                 (Kind::KeyValue, 2..5) => (Function::Append, text(&fresh(rng))),
-                (Kind::KeyValue, 5) => (Function::Delete, Value::Nil),
+                (Kind::KeyValue, 5) | (Kind::Deletes, 5..7) => (Function::Delete, Value::Nil),
                 (Kind::KeyValue, 6) => {
                     let pair = vec![text(&known(rng, &state, high)), text(&fresh(rng))];
                     (Function::Cas, Value::from(pair))
