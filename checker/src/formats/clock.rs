@@ -101,8 +101,13 @@ impl TimeUnit {
 /// all times and returns it. Charts start at 0, and would squeeze such a history into one line.
 pub(super) fn shift_origin(history: &mut History) -> Option<u64> {
     const LONG_BEFORE_S: u64 = 1_000;
-    let first = history.operations.iter().map(|one| one.invoked.time).min()?;
-    let origin_s = Some(first / UNITS_NS[0]).filter(|origin| *origin >= LONG_BEFORE_S)?;
+    let mut starts_s = history
+        .operations
+        .iter()
+        .map(|one| one.invoked.time / UNITS_NS[0])
+        .peekable();
+    starts_s.peek().filter(|first| **first >= LONG_BEFORE_S)?;
+    let origin_s = starts_s.min().filter(|origin| *origin >= LONG_BEFORE_S)?;
     let shift = |time: &mut u64| *time = time.saturating_sub(origin_s * UNITS_NS[0]);
     for operation in &mut history.operations {
         shift(&mut operation.invoked.time);

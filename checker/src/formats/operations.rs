@@ -141,11 +141,13 @@ impl<'o> OperationReader<'o> {
 pub(super) struct OperationCollector {
     operations: Vec<Operation>,
     lines: Vec<u32>,
+    lacks_processes: bool,
 }
 
 impl OperationCollector {
     /// Adds an operation. Its id and event indices are assigned later.
     pub(super) fn push(&mut self, operation: Operation, line: u64) {
+        self.lacks_processes |= operation.process == ANONYMOUS;
         self.operations.push(operation);
         self.lines.push(u32::try_from(line).unwrap_or(u32::MAX));
     }
@@ -162,19 +164,16 @@ impl OperationCollector {
 
     pub(super) fn finish(mut self) -> RawHistory {
         // Each anonymous operation gets its own process, so that no session order is implied.
-        let named = self.operations.iter().filter(|one| one.process != ANONYMOUS);
-        let unused = named.map(|one| one.process + 1).max().unwrap_or(0);
-        let mut anonymous = self
-            .operations
-            .iter_mut()
-            .filter(|one| one.process == ANONYMOUS)
-            .peekable();
-        let lacks_processes = anonymous.peek().is_some();
-        for (operation, process) in anonymous.zip(unused..ANONYMOUS) {
-            operation.process = process;
+        if self.lacks_processes {
+            let named = self.operations.iter().filter(|one| one.process != ANONYMOUS);
+            let unused = named.map(|one| one.process + 1).max().unwrap_or(0);
+            let anonymous = self.operations.iter_mut().filter(|one| one.process == ANONYMOUS);
+            for (operation, process) in anonymous.zip(unused..ANONYMOUS) {
+                operation.process = process;
+            }
         }
         RawHistory::of(OrderedHistory {
-            lacks_processes,
+            lacks_processes: self.lacks_processes,
             ..order_by_time(self.operations, self.lines)
         })
     }

@@ -9,12 +9,14 @@ pub mod memory;
 pub mod model;
 mod output;
 mod own_model;
+mod progress;
 mod questionnaire;
 mod record;
 pub mod source;
 mod stored;
 mod transactions;
 
+use std::cell::RefCell;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -113,6 +115,8 @@ struct CheckSettings<'a> {
     mapping: Mapping,
     read_options: ReadOptions,
     memory: MemoryMonitor,
+    /// That of the current history, which all its interpretations share.
+    budget: RefCell<Option<Budget>>,
 }
 
 /// The result for one file or run.
@@ -170,10 +174,12 @@ impl<'a> CheckSettings<'a> {
             mapping,
             read_options,
             memory: MemoryMonitor::new(args.memory_limit),
+            budget: RefCell::default(),
         })
     }
 
     fn check(&self, file: &Path) -> Outcome {
+        self.budget.take();
         let is_out_of_memory = || self.memory.is_spent();
         let mut context = ReadContext {
             asks_after_check: true,
@@ -185,7 +191,9 @@ impl<'a> CheckSettings<'a> {
         context.parts.is_declared = self.args.merge;
         let mut advice = String::new();
         let checked = self.find_source(file).and_then(|source| {
-            let checked = self.check_source(file, &source, &mut context);
+            let checked = progress::show_during(self.args.check_limit, &self.memory, || {
+                self.check_source(file, &source, &mut context)
+            });
             advice = self.ask(&source, &checked, &context)?;
             checked
         });
@@ -631,11 +639,12 @@ impl<'a> CheckSettings<'a> {
     /// What one history may cost.
     fn build_budget(&self) -> Budget {
         let memory = self.memory.clone();
-        let usual = checks::budget_within(self.args.check_limit);
-        let bytes = usual.bytes.min(memory.limit);
-        usual
-            .with_bytes(bytes)
-            .within_memory(memory.limit, move || memory.used_bytes())
+        let start = || {
+            checks::budget_within(self.args.check_limit)
+                .with_bytes(memory.limit)
+                .within_memory(memory.limit, move || memory.used_bytes())
+        };
+        self.budget.borrow_mut().get_or_insert_with(start).clone()
     }
 }
 

@@ -12,7 +12,7 @@ use crate::cli::repeat::duration_arg;
 const SILENCE: Duration = Duration::from_secs(2);
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
-/// Runs `check`, which must not print, and meanwhile shows the time and memory that it has used.
+/// Runs `check`, and meanwhile shows the time and memory that it has used.
 pub fn show_during<T>(limit: Duration, memory: &MemoryMonitor, check: impl FnOnce() -> T) -> T {
     let (running, finished) = channel::<()>();
     let show = move || {

@@ -1,7 +1,7 @@
 //! `perjury hunt`: runs many seeds, of a bundled system in deterministic simulation.
 
 pub mod clusters;
-mod progress;
+pub(super) mod progress;
 mod shard;
 
 use std::collections::BTreeSet;

@@ -30,6 +30,22 @@ fn every_model_case_has_its_exit_code() {
     check_cases("models");
 }
 
+#[test]
+#[ignore = "needs PERJURY_HISTORIES; .ci/run runs it where that folder exists"]
+fn long_generated_histories_are_invalid_and_printed_briefly() {
+    let root = PathBuf::from(std::env::var_os("PERJURY_HISTORIES").expect("PERJURY_HISTORIES is set"));
+    let scratch = tempfile::tempdir().expect("a temporary folder");
+    for kind in ["append", "chain", "stack", "toggle"] {
+        let generated = Command::new("python3")
+            .arg(root.join("models/long.py"))
+            .args([kind, "30000"])
+            .output();
+        std::fs::write(scratch.path().join(kind), generated.expect("python3 runs").stdout).expect("a file");
+        let text = super::assert_exit(&mut perjury(scratch.path(), &format!("check {kind}")), 1, &[]);
+        assert!(text.lines().count() < 40, "{text}");
+    }
+}
+
 /// The example model and the options for a row that says to add them.
 fn own_model_of(file: &str) -> Option<(&str, &str)> {
     match file {
