@@ -18,7 +18,7 @@ pub(super) fn classify(
     meaning: &ModelOptions,
     options: &Options,
 ) -> Classified {
-    // These checks start at nil, which therefore trades places with the initial value.
+    // These checks start at nil, so that stands for the initial value, and an absent key needs another name.
     let initial = meaning.initial.clone().unwrap_or_default();
     let swap = |value: &mut Value| match &*value {
         Value::Nil if initial != Value::Nil => *value = "(absent)".into(),

@@ -3,9 +3,9 @@
 use super::Method;
 use super::cells::{CellEffect, CellSpec};
 use super::methods::race::{RaceResult, Rules, race_methods};
-use super::methods::search::{MAX_IN_FLIGHT, SearchResult};
+use super::methods::search::{EventOrder, MAX_IN_FLIGHT, SearchResult};
 use super::methods::{lists, local, zones};
-use super::problem::{IllegalityEvidence, MethodResult, NumberedModel, Op, Spec};
+use super::problem::{IllegalityEvidence, LONG_KEY, MethodResult, NumberedModel, Op, Spec};
 use crate::budget::Budget;
 use crate::models::Model;
 
@@ -69,6 +69,9 @@ const MAX_START_STATES: usize = 32;
 /// Up to this many operations, shrinking starts from the whole prefix, so that its result does not depend on the method.
 const SHORT_KEY: usize = 500;
 
+/// The search is exponential in the confirmed writes that overlap, so more of them are better left indeterminate.
+const MAX_CONFIRMED_AT_ONCE: usize = 8;
+
 /// The indices of the required operations that had completed at this position.
 fn completed_by(ops: &[Op], last: u64) -> Vec<usize> {
     (0..ops.len())
@@ -115,7 +118,11 @@ impl Decide for CellSpec {
     }
 
     fn race(&mut self, ops: &[Op], roots: &[u32], rules: Rules, budget: &Budget) -> RaceResult {
-        let Some(confirmed) = self.confirm_writes(ops, roots) else {
+        let width = |ops: &[Op]| EventOrder::new(ops).width;
+        let helps = |confirmed: &Vec<Op>| {
+            ops.len() > LONG_KEY || width(confirmed) <= width(ops) + MAX_CONFIRMED_AT_ONCE
+        };
+        let Some(confirmed) = self.confirm_writes(ops, roots).filter(helps) else {
             return race_from(ops, self, roots, rules, budget);
         };
         let mut raced = race_from(&confirmed, self, roots, rules, budget);

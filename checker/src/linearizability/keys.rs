@@ -15,7 +15,6 @@ use super::partition::{map_in_parallel, partition_by_key};
 use super::problem::{IllegalityEvidence, LONG_KEY, MethodResult, NumberedModel, Op};
 use super::verification::verify_key;
 use crate::anomaly::{AnomalyKind, Classified};
-use crate::budget::Spent;
 use crate::history::{History, Key, Operation};
 use crate::lost_write::FinalReads;
 use crate::models::{Decision, Model, Refutation, Unsupported};
@@ -37,8 +36,6 @@ pub(crate) struct KeyResults<'h> {
 
 /// Decides and explains linearizability, without looking for weaker properties.
 pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options: &Options) -> KeyResults<'h> {
-    // Methods without a search do not poll the clock, and a caller may check many interpretations of one history.
-    let is_overdue = options.budget.is_overdue();
     let parts = split_by_key(history, model, options);
     let threads = options.threads.get();
     let work = |position: usize, options| KeyTask {
@@ -47,9 +44,7 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
         options,
     };
     let mut merged = MergedResults::default();
-    let checked = map_in_parallel(threads, parts.len(), |position| {
-        work(position, options).check(is_overdue)
-    });
+    let checked = map_in_parallel(threads, parts.len(), |position| work(position, options).check());
     for (checked, part) in checked.into_iter().zip(&parts) {
         merged.add(checked, part.key);
     }
@@ -173,21 +168,8 @@ struct KeyTask<'a, M: Model> {
 }
 
 impl<M: Model> KeyTask<'_, M> {
-    fn check(&self, is_overdue: bool) -> Result<KeyResult, Unsupported> {
+    fn check(&self) -> Result<KeyResult, Unsupported> {
         let Some(known) = &self.part.known else {
-            if is_overdue {
-                let answer = MethodResult::Unknown(Spent::Time.to_string());
-                let decided = MethodOutcome {
-                    answer,
-                    method: self.options.method,
-                    states: 0,
-                };
-                return Ok(KeyResult {
-                    decided,
-                    operations: 0,
-                    order: None,
-                });
-            }
             return self.check_all();
         };
         let answer = if known.legal {

@@ -5,7 +5,7 @@
 //! either the initial one, or comes from an indeterminate write of the same value. Such writes are assigned in invocation
 //! order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::budget::Budget;
 use crate::history::{Operation, Outcome, Value};
@@ -189,11 +189,11 @@ fn find_writers<'h>(
         deadlines.insert(version, first);
     }
     let mut free: BTreeMap<&Value, std::collections::VecDeque<&'h Operation>> = BTreeMap::new();
-    let mut swaps = Vec::new();
+    let mut swaps = BTreeSet::new();
     for (operation, action) in pending {
         match action {
             CellAction::Write(value) => free.entry(value).or_default().push_back(operation),
-            CellAction::Cas(_, value) => swaps.push(value),
+            CellAction::Cas(_, value) => _ = swaps.insert(value),
             _ => return Err(None),
         }
     }

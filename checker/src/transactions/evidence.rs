@@ -23,7 +23,7 @@ pub struct Evidence {
     pub order: Order,
     /// The transactions of the cycle in order, followed by any that establish a version order.
     pub members: Vec<Member>,
-    /// The edges of the cycle, up to the first 100. Empty if the anomaly is not a cycle.
+    /// The edges of the cycle, or the first 100 of more than 2,000. Empty if the anomaly is not a cycle.
     pub legs: Vec<Leg>,
     /// What follows from the cycle, or a description of the violation if there is no cycle.
     pub conclusion: String,
@@ -86,8 +86,9 @@ pub struct Leg {
 
 /// The maximum number of list elements to print.
 const SHOWN_ELEMENTS: usize = 3;
-/// The most edges of a cycle that are explained. Each can take a scan of the history.
-const MAX_LEGS: usize = 100;
+/// Explaining an edge can take a scan of the history, so only the first edges of a longer cycle are explained.
+const MAX_LEGS: usize = 2_000;
+const FIRST_LEGS: usize = 100;
 
 /// Either a read, as (key, chain, length), or a key with two of its values.
 type Version = (u32, u32, u32);
@@ -465,12 +466,17 @@ fn plain_text(value: &Value) -> String {
 pub(super) fn explain_cycle(analysis: &Analysis, cycle: &Cycle) -> Evidence {
     let mut builder = EvidenceBuilder::new(analysis);
     let steps = builder.shorten_cycle(cycle);
-    steps.iter().take(MAX_LEGS + 1).for_each(|&(number, _)| {
+    let shown = if steps.len() > MAX_LEGS {
+        FIRST_LEGS
+    } else {
+        steps.len()
+    };
+    steps.iter().take(shown + 1).for_each(|&(number, _)| {
         builder.name(number);
     });
     let count = steps.len();
     let mut legs = Vec::new();
-    for (at, &(from, kind)) in steps.iter().enumerate().take(MAX_LEGS) {
+    for (at, &(from, kind)) in steps.iter().enumerate().take(shown) {
         let to = (at + 1) % count;
         let (label, reason) = builder.describe_reason(from, steps[to].0, kind);
         legs.push(Leg {

@@ -1,6 +1,5 @@
 //! Tests that long invalid histories are decided and explained within their limits.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -120,28 +119,21 @@ fn only_the_beginning_of_a_long_cycle_is_explained() {
     let step = |f: &str, key, value| Value::from(vec![f.into(), Value::Int(key), value]);
     let steps = |n| {
         vec![
-            step("r", (n + 1) % 300, Value::from(Vec::new())),
+            step("r", (n + 1) % 2001, Value::from(Vec::new())),
             step("append", n, Value::Int(1)),
         ]
     };
-    let transactions = Transactions::of(&sequential((0..300).map(|n| ("txn", steps(n).into())))).unwrap();
+    let transactions = Transactions::of(&sequential((0..2001).map(|n| ("txn", steps(n).into())))).unwrap();
     let witness = &analyse(&transactions)
         .finding("serializable".parse().unwrap())
         .witnesses[0];
     assert_eq!(witness.operations.len(), 101);
-    assert!(witness.story.concat().contains("a cycle of 300 transactions"));
+    assert!(witness.story.concat().contains("a cycle of 2001 transactions"));
 }
 
 #[test]
-fn checks_that_share_a_budget_share_one_second_after_its_limit() {
+fn violation_that_needs_no_search_is_found_after_the_time_limit() {
+    let budget = Budget::default().within(Duration::from_secs(2), || Duration::from_secs(9));
     let history = with_deletes_and_timeouts(4, Some(Plant::DirtyRead));
-    let now = Arc::new(AtomicU64::new(0));
-    let clock = Arc::clone(&now);
-    let budget = Budget::default().within(Duration::from_secs(2), move || {
-        Duration::from_millis(clock.load(Ordering::Relaxed))
-    });
-    for (milliseconds, verdict) in [(2_900, Verdict::Invalid), (3_100, Verdict::Unknown)] {
-        now.store(milliseconds, Ordering::Relaxed);
-        assert_eq!(check_within(&history, budget.clone()).verdict, verdict);
-    }
+    assert_eq!(check_within(&history, budget).verdict, Verdict::Invalid);
 }
