@@ -82,9 +82,10 @@ fn failure(sandbox: &Sandbox) -> Result<(), Failed> {
         ))
     };
     shrink(2)?.expect(0, &["prove a fix in 28 runs"])?;
-    let better = fs::read(run.join("regression.json"))?;
-    shrink(1)?.expect(0, &["is unchanged", "prove a fix in 28 runs"])?;
-    assert_eq!(better, fs::read(run.join("regression.json"))?);
+    let earlier = fs::read(run.join("regression.json"))?;
+    // The build may have changed, so the latest measurement counts even if its proof is longer.
+    shrink(1)?.expect(0, &[r"prove a fix in \d{3} runs"])?;
+    assert_ne!(earlier, fs::read(run.join("regression.json"))?);
     Ok(())
 }
 
