@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::process::{Child, Command};
 
 use perjury_nemesis::{Link, Node};
@@ -28,7 +28,7 @@ impl Net for LoopbackNet {
         let reserved = self
             .reserved
             .reserve_exactly(number)
-            .and_then(|()| TcpListener::bind(address));
+            .and_then(|()| ports::probe(address));
         reserved.map_err(|error| io::Error::other(format!("the fixed port {number} of {node}: {error}")))?;
         self.ports.insert((node, name.to_owned()), address);
         Ok(())
@@ -82,7 +82,7 @@ impl LoopbackNet {
         let at = |port| SocketAddrV4::new(Ipv4Addr::LOCALHOST, port);
         let port = self
             .reserved
-            .reserve(|port| !self.taken.contains(&port) && TcpListener::bind(at(port)).is_ok())?;
+            .reserve(|port| !self.taken.contains(&port) && ports::probe(at(port)).is_ok())?;
         self.taken.insert(port);
         Ok(at(port))
     }

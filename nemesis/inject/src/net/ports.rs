@@ -1,8 +1,11 @@
 //! Port numbers for nodes.
 
 use std::io;
+use std::net::SocketAddrV4;
 use std::os::unix::net::UnixDatagram;
 use std::sync::atomic::{AtomicUsize, Ordering};
+
+use socket2::{Domain, Socket, Type};
 
 /// Below the ephemeral port range, so that no outgoing connection takes the port of a node that is down.
 const PORTS: std::ops::Range<u16> = 20_000..32_000;
@@ -15,6 +18,15 @@ pub(crate) fn free_port(mut is_free: impl FnMut(u16) -> bool) -> io::Result<u16>
     let mut ports = (0..PORTS.len()).map(|step| PORTS.start + ((offset + step) % PORTS.len()) as u16);
     let none = || io::Error::new(io::ErrorKind::AddrInUse, "no port is free");
     ports.find(|port| is_free(*port)).ok_or_else(none)
+}
+
+/// Tests whether a server can listen at an address. The probe does not listen: a child that another thread forks meanwhile holds
+/// a copy of it until `exec`, and would keep the server out.
+pub(crate) fn probe(address: SocketAddrV4) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+    socket.set_reuse_address(true)?;
+    socket.bind(&address.into())?;
+    Ok(socket)
 }
 
 /// The ports of one cluster. A port looks free until its node has started, and whenever the node is down. If a concurrent test
@@ -63,6 +75,16 @@ fn claim(_: u16) -> io::Result<UnixDatagram> {
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_probe_that_a_child_inherited_leaves_the_port_free() {
+        let at = |port| SocketAddrV4::new(std::net::Ipv4Addr::LOCALHOST, port);
+        let mut reserved = Reservations::default();
+        let address = at(reserved.reserve(|port| probe(at(port)).is_ok()).expect("a port"));
+        let _inherited = probe(address).expect("the port is free");
+        let _server = std::net::TcpListener::bind(address).expect("the port is still free");
+        assert!(probe(address).is_err());
+    }
 
     #[test]
     fn a_port_belongs_to_one_cluster_until_that_ends() {

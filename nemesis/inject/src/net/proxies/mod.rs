@@ -112,7 +112,10 @@ impl Proxies {
             .flat_map(|node| [listens_at(node), announced_address(node)]);
         let taken = |port| self.ports.values().any(|taken| *taken == port);
         let port = self.reserved.reserve(|port| {
-            !taken(port) && hosts.clone().all(|host| TcpListener::bind((host, port)).is_ok())
+            !taken(port)
+                && hosts
+                    .clone()
+                    .all(|host| ports::probe(SocketAddrV4::new(host, port)).is_ok())
         })?;
         self.ports.insert(name.to_owned(), port);
         Ok(port)
@@ -175,7 +178,7 @@ impl Net for Proxies {
         if self.ports.insert(name.to_owned(), number) != Some(number) {
             self.reserved.reserve_exactly(number).map_err(taken)?;
         }
-        TcpListener::bind((listens_at(node), number))
+        ports::probe(SocketAddrV4::new(listens_at(node), number))
             .map(drop)
             .map_err(taken)
     }
