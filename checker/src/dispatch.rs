@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::anomaly::Classified;
 use crate::history::{Completion, Function, History, Operation, Outcome, Value};
-use crate::linearizability::{Options, classify};
+use crate::linearizability::{Method, Options, classify};
 use crate::messaging::queues;
 use crate::models::{
     Cell, Counter, FencedLock, FifoQueue, ModelName, ModelOptions, MultiRegister, Mutex, NilRead,
@@ -13,7 +13,7 @@ use crate::models::{
 use crate::recorded::finals;
 use crate::sets::model::Set;
 use crate::verdict::{Finding, Verdict};
-use crate::words;
+use crate::{projection, words};
 
 impl ModelName {
     /// Checks a history against this model. An empty history is `unknown`.
@@ -71,8 +71,13 @@ impl ModelName {
             ModelName::AppendList => cell(Cell::append_list()),
             ModelName::KeyValue => cell(Cell::key_value()),
             ModelName::MultiRegister => {
-                let registers = MultiRegister::new(initial).nil_read(model.nil_read);
-                classify(history, &registers, options)
+                let registers = MultiRegister::new(initial.clone()).nil_read(model.nil_read);
+                let is_long = history.operations.len() >= projection::MIN_OPERATIONS
+                    && options.method == Method::Cheapest;
+                let refuted = is_long.then(|| projection::refute(history, &registers, initial, options));
+                refuted
+                    .flatten()
+                    .unwrap_or_else(|| classify(history, &registers, options))
             }
             ModelName::VersionedRegister => classify(history, &VersionedRegister::new(initial), options),
             ModelName::Mutex => classify(history, &Mutex, options),

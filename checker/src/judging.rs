@@ -39,7 +39,7 @@ use crate::linearizability::Options;
 use crate::models::{ModelName, ModelOptions, NilRead};
 use crate::quorum::Promise;
 use crate::recognise::{Unrecognised, recognise};
-use crate::recorded::{finals, mark_unknown};
+use crate::recorded::{finals, mark_doubtful, mark_unknown};
 use crate::verdict::{Finding, Verdict};
 use crate::words;
 use results::{Interpreted, ResultModel, Results, Tokens};
@@ -242,25 +242,39 @@ fn check_by_spelling(
         declared,
         options,
     )?;
-    if let (Verdict::Invalid, Some(detected)) = (found.verdict, read_as.model)
-        && let Some(other) = [ModelName::FifoQueue, ModelName::MultiRegister]
-            .into_iter()
-            .find(|other| is_other_spelling(&reading.history, *other))
-    {
-        let question = Question {
-            model: Some(other),
-            ..question.clone()
-        };
-        let is_invalid = declared.expected == Promise::Linearizable
-            && check_by_spelling(reading, &question, declared, options)
-                .is_ok_and(|(found, _)| found.verdict == Verdict::Invalid);
-        if !is_invalid {
-            let reason = format!(
-                "the operations fit two models. Pass --model {other} or --model {detected}. For the second, this is a violation: {}",
-                found.sentence.trim_end_matches('.')
-            );
-            found = mark_unknown(found.finding, &reason).into();
+    let (Verdict::Invalid, Some(detected)) = (found.verdict, read_as.model) else {
+        return Ok((found, read_as));
+    };
+    let doubt = match spellings::find_alternative(&reading.history) {
+        Some(other) => {
+            let is_invalid = |initial| {
+                let question = Question {
+                    model: Some(other),
+                    initial,
+                    ..question.clone()
+                };
+                declared.expected == Promise::Linearizable
+                    && check_by_spelling(reading, &question, declared, options)
+                        .is_ok_and(|(found, _)| found.verdict == Verdict::Invalid)
+            };
+            let may_start_at_zero = other == ModelName::MultiRegister && question.initial.is_none();
+            if !is_invalid(question.initial.clone()) {
+                Some(format!("the operations fit two models. Pass --model {other}"))
+            } else {
+                (may_start_at_zero && !is_invalid(Some(Value::Int(0))))
+                    .then(|| format!("the operations fit two models. Pass --model {other} --initial 0"))
+            }
         }
+        None => spellings::reads_entries(&reading.history).then(|| {
+            "writes store maps, but no read returns one. Record a read of one entry as a map".to_owned()
+        }),
+    };
+    if let Some(doubt) = doubt {
+        found = mark_doubtful(
+            found.finding,
+            &format!("{doubt}, or pass --model {detected} for this violation"),
+        )
+        .into();
     }
     Ok((found, read_as))
 }

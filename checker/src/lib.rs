@@ -191,6 +191,7 @@ pub mod mentions;
 #[doc(hidden)]
 pub mod messaging;
 pub mod models;
+mod projection;
 pub mod quorum;
 mod recognise;
 #[doc(hidden)]

@@ -164,6 +164,15 @@ impl WorkloadModel {
             Kafka => logs::check_recorded(history, &logs::KAFKA, budget),
             Watch => logs::check_recorded(history, &logs::WATCHES, budget),
             TotalQueue => queues::check_total(history, budget),
+            Lock if choices.is_implied => {
+                locks::doubt_holders(locks::mutual_exclusion(history, budget), history, options)
+            }
+            Fencing if choices.is_implied => match locks::fencing(history, budget) {
+                found if found.verdict == perjury_checker::Verdict::Invalid => {
+                    locks::doubt_holders(found, history, options)
+                }
+                found => found,
+            },
             Lock if choices.is_named => locks::mutual_exclusion(history, budget),
             Lock => locks::check_inferred(history, options),
             Fencing => locks::fencing(history, budget),
@@ -192,6 +201,8 @@ impl WorkloadModel {
 pub struct Choices {
     /// Whether the user named the model.
     pub is_named: bool,
+    /// Whether that was by its guarantee, which does not say what the arguments are.
+    pub is_implied: bool,
     /// The value with which counters begin.
     pub initial: i64,
     /// What the results of updates mean.

@@ -120,7 +120,7 @@ pub(super) fn shift_origin(history: &mut History) -> Option<u64> {
 }
 
 /// Nanoseconds since 1970 of a time in ISO 8601; one without an offset is in UTC.
-fn parse_date(text: &str) -> Option<u64> {
+pub(super) fn parse_date(text: &str) -> Option<u64> {
     let in_utc = || {
         Offset::UTC
             .to_timestamp(text.parse::<civil::DateTime>().ok()?)

@@ -128,6 +128,8 @@ impl Mark {
             _ if self.number.is_some() && matches!(datum, Datum::Int(_) | Datum::Number(_)) => {
                 whole_number(datum) == self.number
             }
+            // A table's `7.0` was read as 7.
+            Some(prefix) if matches!(datum, Datum::Int(_)) => (spelling(datum) + ".0").starts_with(prefix),
             Some(prefix) => spelling(datum).starts_with(prefix),
             None => spelling(datum) == value,
         };

@@ -19,6 +19,7 @@
 //! [`open`] also translates the conventions of other recorders, and reports what it had to infer. An unused field that could
 //! change the verdict is an error. [`open_with`] accepts a mapping for other layouts, and lists the fields that it did not use.
 
+mod audit;
 mod clock;
 mod conventions;
 mod dbcop;

@@ -4,8 +4,9 @@
 //!
 //! Its rows come from [`mapped`](super::mapped), which has reduced their status to `ok`, `fail` or `info`.
 
+use super::audit::Phase;
 use super::clock::TimeUnit;
-use super::fields::{Layout, Phase, Role, Row};
+use super::fields::{Layout, Role, Row};
 use super::maps::syntax_error;
 use super::order::{OrderedHistory, order_by_time};
 use super::record::{Record, version};
@@ -56,10 +57,13 @@ impl<'o> OperationReader<'o> {
             Function::Write | Function::Append | Function::Add | Function::Cas | Function::Delete
         );
         let (argument, result) = if f == Function::Read {
-            if output.is_some() && output != input {
+            let differs = output.is_some() && output != input;
+            // The names of the registers that it asked for.
+            let names = input.as_ref().filter(|input| differs && row.get(Role::Output).is_nested() && matches!(input, Value::List(names) if names.iter().all(|name| matches!(name, Value::Text(_) | Value::Int(_))))).cloned();
+            if differs && names.is_none() {
                 row.discard(Role::Value);
             }
-            (Value::Nil, output.or(input))
+            (names.unwrap_or_default(), output.or(input))
         } else {
             let argument = input.unwrap_or_default();
             // A revision, a count or a refusal.

@@ -161,7 +161,9 @@ impl ReadOptions {
 
     /// Whether the mapping does more than rename the fields of events.
     pub(super) fn describes_layout(&self) -> bool {
-        let has_paths = self.paths().any(|path| path.contains('.'));
+        let has_paths = self
+            .paths()
+            .any(|path| path.contains('.') || path == super::parts::FILE);
         let has_rules = !self.scoped.is_empty() || !self.marks.is_empty() || !self.lists.is_empty();
         has_paths
             || has_rules

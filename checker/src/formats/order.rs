@@ -443,6 +443,9 @@ pub(super) fn renumber_events<R: Ord>(sequenced: &mut OrderedHistory, rank: impl
     let mut ranked: Vec<(R, bool, usize)> = Vec::with_capacity(2 * history.operations.len());
     for (place, operation) in history.operations.iter().enumerate() {
         ranked.push((rank(operation.invoked, false), false, place));
+    }
+    // A file is usually in the order of either its starts or its ends, which the sort then only has to merge.
+    for (place, operation) in history.operations.iter().enumerate() {
         ranked.extend(operation.completion.at.map(|at| (rank(at, true), true, place)));
     }
     let count = history.operations.len();
@@ -453,7 +456,7 @@ pub(super) fn renumber_events<R: Ord>(sequenced: &mut OrderedHistory, rank: impl
         };
         ranked.push((rank(at, true), true, count + place));
     }
-    sort_nearly_sorted(&mut ranked, |one, other| one.cmp(other));
+    ranked.sort();
     let mut order = Vec::with_capacity(count);
     for ((_, completes, place), index) in ranked.into_iter().zip(0u64..) {
         match history.operations.get_mut(place) {
@@ -464,34 +467,17 @@ pub(super) fn renumber_events<R: Ord>(sequenced: &mut OrderedHistory, rank: impl
                 }
             }
             Some(operation) => {
-                operation.invoked.index = index;
+                (operation.id, operation.invoked.index) = (order.len(), index);
                 order.push(lines[place]);
             }
         }
     }
     *lines = order;
     history.faults.sort_unstable_by_key(|event| event.index);
-    sort_nearly_sorted(&mut history.operations, |one, other| {
-        one.invoked.index.cmp(&other.invoked.index)
-    });
-    for (id, operation) in history.operations.iter_mut().enumerate() {
-        operation.id = id;
-    }
-}
-
-/// Records are usually out of order only by the number of clients, for which an insertion sort is fastest.
-fn sort_nearly_sorted<T>(items: &mut [T], compare: impl Fn(&T, &T) -> std::cmp::Ordering) {
-    let mut moves = 0;
-    for at in 1..items.len() {
-        let distance = items[..at]
-            .iter()
-            .rev()
-            .take_while(|one| compare(one, &items[at]).is_gt())
-            .count();
-        items[at - distance..=at].rotate_right(1);
-        moves += distance;
-        if moves > 16 * at {
-            return items.sort_unstable_by(compare);
+    for place in 0..count {
+        while history.operations[place].id != place {
+            let id = history.operations[place].id;
+            history.operations.swap(place, id);
         }
     }
 }

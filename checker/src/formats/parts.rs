@@ -9,8 +9,11 @@ use super::maps::count_lines;
 use super::order::overlap_at_ties;
 use super::{FileFormat, FormatError, RawHistory, ReadOptions, input};
 
+/// The field that names a record's file, if the mapping uses it.
+pub(super) const FILE: &str = "@file";
+
 /// The names of the files, and where each is in the joined text.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Parts {
     /// Whether the user said that they are one history, so that a process may be in several.
     pub is_declared: bool,
@@ -47,6 +50,10 @@ impl Parts {
         Ok(())
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.starts.len()
+    }
+
     /// The file that has a line of the joined text, and the line in that file.
     pub fn locate(&self, line: u64) -> Option<(&str, u64)> {
         let (name, before) =
@@ -56,7 +63,7 @@ impl Parts {
 
     /// Rejects files that have no common order, or that may be separate histories.
     pub(super) fn finish(&self, raw: &mut RawHistory) -> Result<(), FormatError> {
-        if self.starts.len() < 2 {
+        if self.count() < 2 {
             return Ok(());
         }
         let joined = &mut raw.sequenced;
@@ -68,7 +75,7 @@ impl Parts {
             return Err(FormatError::new(
                 1,
                 "the records name no process, so the files may be separate histories",
-                "add --field process=NAME, or --merge if they are one history of whole operations",
+                "add --field process=NAME, or --field process=@file if each file is one client",
             ));
         }
         if joined.is_by_lines {

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::audit::Phase;
 use super::clock::TimeUnit;
-use super::fields::{Fields, Layout, Phase, Role, Row};
+use super::fields::{Fields, Layout, Role, Row};
 use super::maps::{Syntax, for_each_map, syntax_error};
 use super::order::{EventCollector, RawEvent};
 use super::processes::Processes;

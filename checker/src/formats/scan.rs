@@ -61,6 +61,10 @@ impl Datum<'_> {
     pub(super) fn is_nested(&self) -> bool {
         matches!(self, Datum::Nested(..))
     }
+
+    pub(super) fn is_map(self) -> bool {
+        matches!(self, Datum::Nested([b'{', ..], _))
+    }
 }
 
 /// A position in a text.

@@ -148,6 +148,8 @@ pub(super) struct Table<R> {
     reader: csv::Reader<Chain<Cursor<Vec<u8>>, R>>,
     separator: char,
     header: StringRecord,
+    /// By column.
+    is_key: Vec<bool>,
     layout: Layout,
 }
 
@@ -180,6 +182,10 @@ impl<R: BufRead> Table<R> {
             let layout = layout_of(&header.iter().map(unquote).collect::<Vec<_>>(), options);
             if layout.is_some() || !matches!(kind, Header::Known) {
                 return Ok(Table {
+                    is_key: header
+                        .iter()
+                        .map(|name| Layout::Operations.finds(Role::Key, &[unquote(name)], options))
+                        .collect(),
                     reader,
                     separator,
                     header,
@@ -220,10 +226,15 @@ impl<R: BufRead> Table<R> {
                 let hint = "name every column, and put quotes around cells that contain the separator";
                 return Err(FormatError::new(line, problem, hint));
             }
-            take(
-                &Vec::from_iter(cells.iter().map(|cell| parse_cell(cell, &mut values))),
-                line,
-            )?;
+            let data =
+                cells
+                    .iter()
+                    .zip(&self.is_key)
+                    .map(|(cell, is_key)| match *is_key && is_numeric_name(cell) {
+                        true => Datum::Text(cell.as_bytes()),
+                        false => parse_cell(cell, &mut values),
+                    });
+            take(&Vec::from_iter(data), line)?;
         }
         Ok(())
     }
@@ -248,6 +259,12 @@ fn trim_cell(text: &str, separator: char) -> Cow<'_, str> {
         true => text.replace(',', ".").into(),
         false => text.into(),
     }
+}
+
+/// Whether reading a key as a number would merge it with another, as for `007` and the hexadecimal `1e3`.
+fn is_numeric_name(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_hexdigit())
+        && (text.len() > 1 && text.starts_with('0') || text.contains(['e', 'E']))
 }
 
 /// The value of a cell.

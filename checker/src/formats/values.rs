@@ -188,6 +188,15 @@ pub(super) fn quote(text: &str) -> String {
     }
 }
 
+/// Quotes a string for a shell. Unlike `shlex`, this leaves `role=path` unquoted.
+pub(super) fn argument(text: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:=@".contains(c);
+    match !text.is_empty() && text.chars().all(is_plain) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
 /// A datum in a message. Only a string has quotes.
 pub(super) fn literal(datum: Datum) -> String {
     match datum {

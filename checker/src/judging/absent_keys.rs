@@ -8,7 +8,7 @@ use crate::formats::{FileFormat, Reading, reports_absent_key};
 use crate::history::access::{elements_of, first_acknowledgements, is_ok, read_value};
 use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::models::{ModelName, ModelOptions, NilRead};
-use crate::recorded::mark_unknown;
+use crate::recorded::{mark_doubtful, mark_unknown};
 use crate::verdict::Verdict;
 use crate::words::sanitize;
 
@@ -219,9 +219,8 @@ impl Interpretation<'_> {
         };
         let reason = format!(
             "reads return {zero}, which was never written. If that stands for an absent key, {advice}. If not, pass \
-             {option} for this violation: {}",
-            finding.sentence.trim_end_matches('.')
+             {option} for this violation"
         );
-        Some(mark_unknown(finding.finding.clone(), &reason).into())
+        Some(mark_doubtful(finding.finding.clone(), &reason).into())
     }
 }

@@ -6,10 +6,12 @@ use crate::anomaly::Classified;
 use crate::history::access::is_ok;
 use crate::history::{Completion, Function, History, Outcome, Value};
 use crate::linearizability::Options;
-use crate::models::{ModelOptions, NilRead};
+use crate::models::{ModelName, ModelOptions, NilRead};
 use crate::quorum::{self, Promise};
 use crate::recorded::mark_unknown;
 use crate::verdict::Verdict;
+
+const ABSENT: &str = "(absent)";
 
 /// The history has only reads, writes and deletes.
 pub(super) fn classify(
@@ -21,7 +23,7 @@ pub(super) fn classify(
     // These checks start at nil, so that stands for the initial value, and an absent key needs another name.
     let initial = meaning.initial.clone().unwrap_or_default();
     let swap = |value: &mut Value| match &*value {
-        Value::Nil if initial != Value::Nil => *value = "(absent)".into(),
+        Value::Nil if initial != Value::Nil => *value = ABSENT.into(),
         other if *other == initial => *value = Value::Nil,
         _ => {}
     };
@@ -48,6 +50,7 @@ pub(super) fn classify(
             let reason = "sequential consistency needs processes that run one operation after another; name them with --field process=NAME";
             return mark_unknown(found.finding, reason).into();
         }
+        (Promise::Sequential, Verdict::Unknown) => found = bound_sequential(copy, options).unwrap_or(found),
         (Promise::Eventual, Verdict::Valid) => found.sentence += " Convergence was not checked.",
         (_, Verdict::Invalid) if initial != Value::Nil => {
             found.sentence += " The initial value is shown as nil."
@@ -55,6 +58,29 @@ pub(super) fn classify(
         _ => {}
     }
     found
+}
+
+/// Deletes repeat a value, which needs a search. A stronger and a weaker check settle most histories that it cannot.
+fn bound_sequential(mut history: History, options: &Options) -> Option<Classified> {
+    let options = &Options {
+        levels: false,
+        ..options.clone()
+    };
+    let mut ends = FxHashMap::default();
+    // With equal times, the operations of a process overlap, and a linearization may reorder them.
+    let is_ordered = history.operations.iter().all(|one| {
+        let end = ends.entry(one.process).or_insert(0);
+        std::mem::replace(end, if is_ok(one) { one.returned() } else { *end }) <= one.invoked.index
+    });
+    let strict = ModelName::Register.classify(&history, &ModelOptions::default(), options);
+    if is_ordered && strict.verdict == Verdict::Valid {
+        return Some(strict);
+    }
+    history
+        .operations
+        .retain(|one| one.completion.value != Value::Nil && one.completion.value != ABSENT.into());
+    Some(quorum::classify(&history, Promise::Sequential, options).swap_remove(0))
+        .filter(|found| found.verdict == Verdict::Invalid)
 }
 
 /// Whether some process has several operations, and none has two at once.

@@ -25,13 +25,61 @@ pub fn is_other_spelling(history: &History, model: ModelName) -> bool {
         }
 }
 
+/// Another model that the operations fit, and that may give another verdict than the detected one.
+pub(super) fn find_alternative(history: &History) -> Option<ModelName> {
+    let other = [ModelName::FifoQueue, ModelName::MultiRegister]
+        .into_iter()
+        .find(|other| is_other_spelling(history, *other))?;
+    // Maps that always have the same names behave as one value.
+    let mut shapes = history
+        .operations
+        .iter()
+        .filter_map(data_of)
+        .map(|data| Some(Vec::from_iter(as_map(data)?.into_keys())));
+    let first = shapes.next();
+    (other == ModelName::FifoQueue || shapes.any(|names| Some(names) != first)).then_some(other)
+}
+
+/// Whether all writes store maps, and reads return only something else, which may be one of their entries.
+pub(super) fn reads_entries(history: &History) -> bool {
+    let mut data = history
+        .operations
+        .iter()
+        .filter_map(|one| Some((one.f == Function::Write, data_of(one)?)));
+    data.clone()
+        .all(|(writes, data)| writes == as_map(data).is_some())
+        && data.clone().any(|(writes, _)| writes)
+        && data.any(|(writes, _)| !writes)
+}
+
+/// What an operation wrote or read, unless that is nothing.
+fn data_of(operation: &Operation) -> Option<&Value> {
+    match operation.f {
+        Function::Write => Some(&operation.argument),
+        Function::Read if is_ok(operation) => Some(&operation.completion.value),
+        _ => None,
+    }
+    .filter(|data| **data != Value::Nil)
+}
+
 /// The registers that an operation wrote or read.
 fn map_of(operation: &Operation) -> Option<BTreeMap<&Value, &Value>> {
-    let pairs = match (&operation.f, &operation.argument, &operation.completion.value) {
-        (Function::Read, _, result) if !is_ok(operation) || *result == Value::Nil => &[][..],
-        (Function::Write, Value::List(pairs), _) | (Function::Read, _, Value::List(pairs)) => pairs,
-        _ => return None,
-    };
+    match (&operation.f, data_of(operation)) {
+        (Function::Read, None) => Some(BTreeMap::new()),
+        (Function::Delete, _) => (operation.argument == Value::Nil).then(BTreeMap::new),
+        (_, data) => as_map(data?).or_else(|| {
+            // A list of values answers a list of names.
+            let (names, values) = (elements_of(&operation.argument), elements_of(data?));
+            (names != values
+                && names.len() == values.len()
+                && names.iter().all(|name| matches!(name, Value::Text(_))))
+            .then(|| names.iter().zip(values).collect())
+        }),
+    }
+}
+
+fn as_map(value: &Value) -> Option<BTreeMap<&Value, &Value>> {
+    let Value::List(pairs) = value else { return None };
     let entries = pairs.iter().map(|pair| match elements_of(pair) {
         [name, value] => Some((name, value)),
         _ => None,
@@ -87,7 +135,9 @@ fn translate_maps(history: &History, question: &Question, copy: &mut Reading) ->
     let mut omitted = 0;
     for (one, txn) in history.operations.iter().zip(&mut copy.history.operations) {
         let mut map = map_of(one).unwrap_or_default();
-        if one.f == Function::Read && is_ok(one) && question.nil_read != Some(NilRead::Unknown) {
+        if one.f == Function::Delete
+            || one.f == Function::Read && is_ok(one) && question.nil_read != Some(NilRead::Unknown)
+        {
             let present = map.len();
             for name in registers
                 .get(&one.key)
@@ -104,7 +154,7 @@ fn translate_maps(history: &History, question: &Question, copy: &mut Reading) ->
                 "the reads omit too many registers; --nil-read unknown checks only those that they return";
             return Err(Unrecognised(why.to_owned()));
         }
-        let f = Value::from(one.f.name());
+        let f = Value::from(if one.f == Function::Read { "read" } else { "write" });
         let steps = map
             .into_iter()
             .map(|(name, value)| vec![f.clone(), name.clone(), value.clone()].into());

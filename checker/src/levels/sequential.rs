@@ -101,6 +101,12 @@ pub(super) fn decide_register(register: &RegisterHistory<'_>) -> Option<KeyVerdi
         let Some(before) = before else { continue };
         if before.0 != chain {
             edges[before.0 as usize].push(chain);
+        } else if before > here && act.saw.is_none() {
+            return Some(KeyVerdict::No(format!(
+                "{} came after process {} had observed its effect",
+                act.describe_result(register),
+                act.operation.process
+            )));
         } else if before > here {
             return Some(KeyVerdict::No(format!(
                 "{}, although process {} had already observed a later state",

@@ -40,14 +40,15 @@ pub(super) fn judge(register: &RegisterHistory<'_>) -> Vec<(Rank, KeyVerdict)> {
     }
     let sessions = steps_by_process(register);
     let reads = edges(register, &sessions, monotonic_reads);
+    let are_reads_monotonic = reads.is_acyclic();
     let together = |guarantee: fn(&[SessionStep], &mut VersionGraph)| {
         let mut versions = edges(register, &sessions, guarantee);
-        let own = versions.edges.clone();
-        versions.join(&reads);
-        versions.blame_guarantee(&own, reads.is_acyclic())
+        let own = versions.edges.len();
+        versions.edges.extend(&reads.edges);
+        versions.blame_guarantee(own, are_reads_monotonic)
     };
-    let alone = |versions: &VersionGraph, what: &str| {
-        if versions.is_acyclic() {
+    let alone = |holds: bool, what: &str| {
+        if holds {
             KeyVerdict::Yes
         } else {
             KeyVerdict::No(format!("no order of the versions lets every process {what}"))
@@ -55,9 +56,9 @@ pub(super) fn judge(register: &RegisterHistory<'_>) -> Vec<(Rank, KeyVerdict)> {
     };
     let yours = edges(register, &sessions, read_your_writes);
     let held = [
-        alone(&reads, "read them monotonically"),
+        alone(are_reads_monotonic, "read them monotonically"),
         together(monotonic_writes),
-        alone(&yours, "read its own writes"),
+        alone(yours.is_acyclic(), "read its own writes"),
         together(writes_follow_reads),
     ];
     ranks.into_iter().zip(held).collect()
@@ -86,10 +87,10 @@ fn steps_by_process(register: &RegisterHistory<'_>) -> Vec<Vec<SessionStep>> {
     sessions.into_values().collect()
 }
 
-/// Ordering constraints between versions. The first `values` nodes are versions; the rest stand for sets of them.
+/// Ordering constraints between versions. The first nodes are versions; the rest stand for sets of them.
 struct VersionGraph {
-    values: usize,
-    edges: Vec<Vec<u32>>,
+    nodes: u32,
+    edges: Vec<(u32, u32)>,
 }
 
 fn edges(
@@ -98,10 +99,11 @@ fn edges(
     guarantee: fn(&[SessionStep], &mut VersionGraph),
 ) -> VersionGraph {
     let mut versions = VersionGraph {
-        values: register.values(),
-        edges: vec![Vec::new(); register.values()],
+        nodes: register.values() as u32,
+        edges: (INITIAL + 1..register.values() as u32)
+            .map(|later| (INITIAL, later))
+            .collect(),
     };
-    versions.edges[INITIAL as usize].extend(INITIAL + 1..register.values() as u32);
     for session in sessions {
         guarantee(session, &mut versions);
     }
@@ -161,10 +163,8 @@ fn read_your_writes(session: &[SessionStep], versions: &mut VersionGraph) {
         .filter_map(|step| step.wrote)
         .collect();
     let leaves = writes.len().next_power_of_two();
-    let root = versions.edges.len() as u32;
-    for _ in 0..2 * leaves {
-        versions.add_node();
-    }
+    let root = versions.nodes;
+    versions.nodes += 2 * leaves as u32;
     for node in 2..2 * leaves as u32 {
         versions.add(root + node, root + node / 2);
     }
@@ -201,35 +201,26 @@ fn read_your_writes(session: &[SessionStep], versions: &mut VersionGraph) {
 
 impl VersionGraph {
     fn add_node(&mut self) -> u32 {
-        self.edges.push(Vec::new());
-        self.edges.len() as u32 - 1
+        self.nodes += 1;
+        self.nodes - 1
     }
 
     fn add(&mut self, from: u32, to: u32) {
-        self.edges[from as usize].push(to);
-    }
-
-    /// Adds the edges of `other`, which must have no auxiliary nodes.
-    fn join(&mut self, other: &VersionGraph) {
-        for (from, edges) in other.edges[..other.values].iter().enumerate() {
-            self.edges[from].extend(edges);
-        }
+        self.edges.push((from, to));
     }
 
     fn is_acyclic(&self) -> bool {
         self.find_components().iter().all(Option::is_none)
     }
 
-    /// Checks whether any of a guarantee's `own` edges is on a cycle. That proves a violation only if the other edges
+    /// Checks whether any of the first `own` edges is on a cycle. That proves a violation only if the other edges
     /// are acyclic.
-    fn blame_guarantee(&self, own: &[Vec<u32>], others_acyclic: bool) -> KeyVerdict {
+    fn blame_guarantee(&self, own: usize, others_acyclic: bool) -> KeyVerdict {
         let components = self.find_components();
-        let inside = own.iter().enumerate().any(|(from, edges)| {
-            edges.iter().any(|&to| {
-                from as u32 != INITIAL
-                    && components[from].is_some()
-                    && components[from] == components[to as usize]
-            })
+        let inside = self.edges[..own].iter().any(|&(from, to)| {
+            from != INITIAL
+                && components[from as usize].is_some()
+                && components[from as usize] == components[to as usize]
         });
         match (inside, others_acyclic) {
             (false, _) => KeyVerdict::Yes,
@@ -243,9 +234,6 @@ impl VersionGraph {
     }
 
     fn find_components(&self) -> Vec<Option<u32>> {
-        let edges = (0..)
-            .zip(&self.edges)
-            .flat_map(|(from, edges)| edges.iter().map(move |&to| (from, to)));
-        strong_components(self.edges.len(), edges)
+        strong_components(self.nodes as usize, self.edges.iter().copied())
     }
 }

@@ -282,6 +282,22 @@ fn check_tokens(history: &History, budget: &Budget) -> Result<Classified, String
     Ok(finding(history, "fencing", witnesses.collect(), otherwise))
 }
 
+const ABOUT_LOCK_NAMES: &str = "the history may be valid if the arguments name locks, and is invalid if they name holders. Record the lock as the key, \
+             or pass --model lock";
+const ABOUT_HOLDERS: &str = "two processes held a lock at once with the same argument. If that is no holder, record null instead; if it is, \
+             pass --model lock";
+
+/// Makes a finding unknown if it rests on the guess that arguments name holders.
+pub fn doubt_holders(found: Classified, history: &History, options: &Options) -> Classified {
+    let doubt = match found.verdict {
+        _ if !names_holders(history) => return found,
+        Verdict::Invalid if may_name_locks(history, options) => ABOUT_LOCK_NAMES,
+        Verdict::Valid if has_two_processes_as_holders(history, &options.budget) => ABOUT_HOLDERS,
+        _ => return found,
+    };
+    mark_unknown(found.finding, doubt).into()
+}
+
 /// Checks a history that [`names_holders`] and does not say what its lock guarantees.
 pub fn check_inferred(history: &History, options: &Options) -> Classified {
     let budget = &options.budget;
@@ -296,8 +312,7 @@ pub fn check_inferred(history: &History, options: &Options) -> Classified {
     let exclusion = mutual_exclusion(history, budget);
     let doubt = match (exclusion.verdict, tokens.as_ref().map(|tokens| tokens.verdict)) {
         (Verdict::Invalid, _) | (_, Some(Verdict::Invalid)) if may_name_locks(history, options) => {
-            "the history may be valid if the arguments name locks, and is invalid if they name holders. Record the lock as the key, \
-             or pass --model lock"
+            ABOUT_LOCK_NAMES
         }
         (Verdict::Invalid, Some(Verdict::Valid)) if final_phase::faults(history).next().is_some() => {
             "two clients held a lock at once, but the fencing token always rose, as when a fault lets a lease expire. Pass \
@@ -308,8 +323,7 @@ pub fn check_inferred(history: &History, options: &Options) -> Classified {
              --model mutex"
         }
         (Verdict::Valid, None | Some(Verdict::Valid)) if has_two_processes_as_holders(history, budget) => {
-            "two processes held a lock at once with the same argument. If that is no holder, record null instead; if it is, \
-             pass --model lock"
+            ABOUT_HOLDERS
         }
         (Verdict::Valid, Some(Verdict::Valid)) => {
             return exclusion.map(|mut finding| {

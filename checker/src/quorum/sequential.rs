@@ -2,13 +2,13 @@
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use rustc_hash::FxHashSet;
+use rustc_hash::FxHashMap;
 
 use super::MAX_WITNESSES;
 use super::keys::{group_by_key, is_read};
 use crate::budget::Budget;
 use crate::ddmin;
-use crate::history::{History, Key, Operation, Value};
+use crate::history::{Function, History, Key, Operation, Outcome, Value};
 use crate::levels::{self, KeyVerdict};
 use crate::linearizability::Options;
 use crate::models::Cell;
@@ -75,14 +75,14 @@ fn build_witness(
     fails: &dyn Fn(&[&Operation]) -> Option<String>,
     budget: &Budget,
 ) -> Witness {
-    let mut effort = 0;
+    let (mut effort, writes) = (0, count_writes(&core));
     let mut len = core.len();
     let stop = ddmin::reduce(&mut core, |rest| {
         if effort >= MAX_EFFORT || budget.expired() {
             return Break(());
         }
         effort += len;
-        let rest = without_unsourced_reads(rest);
+        let rest = without_unsourced_reads(rest, &writes);
         Continue(fails(&rest).map(|reason| {
             (len, why) = (rest.len(), reason);
             rest
@@ -117,7 +117,11 @@ fn find_regression<'h>(last: &'h Operation, core: &[&'h Operation]) -> Option<(&
     let mut own = core
         .iter()
         .copied()
-        .filter(|one| one.process == last.process && one.returned() <= last.invoked.index)
+        .filter(|one| {
+            one.process == last.process
+                && one.completion.outcome == Outcome::Ok
+                && one.invoked.index < last.invoked.index
+        })
         .collect::<Vec<_>>();
     own.sort_by_cached_key(|one| one.invoked.index);
     let before = own.pop().filter(|_| core.iter().all(alone))?;
@@ -168,17 +172,25 @@ fn describe_knowledge(operation: &Operation) -> &'static str {
     if is_read(operation) { "seen" } else { "written" }
 }
 
-/// Drops reads whose writes are not among `operations`, since they would look like phantoms.
-fn without_unsourced_reads(operations: Vec<&Operation>) -> Vec<&Operation> {
-    let written: FxHashSet<&Value> = operations
+/// How often each value is written.
+fn count_writes<'h>(operations: &[&'h Operation]) -> FxHashMap<&'h Value, usize> {
+    let mut counts = FxHashMap::default();
+    for write in operations
         .iter()
-        .filter(|operation| !is_read(operation))
-        .map(|write| &write.argument)
-        .collect();
-    let nil = Value::Nil;
-    let kept = |read: &&Operation| {
-        let value = &read.completion.value;
-        !is_read(read) || *value == nil || written.contains(value)
-    };
-    operations.iter().copied().filter(kept).collect()
+        .filter(|one| one.f != Function::Read && one.completion.outcome != Outcome::Fail)
+    {
+        *counts.entry(&write.argument).or_default() += 1;
+    }
+    counts
+}
+
+/// Drops the reads of which a write is missing, since that one may explain them.
+fn without_unsourced_reads<'h>(
+    mut operations: Vec<&'h Operation>,
+    all: &FxHashMap<&Value, usize>,
+) -> Vec<&'h Operation> {
+    let kept = count_writes(&operations);
+    operations
+        .retain(|one| !is_read(one) || kept.get(&one.completion.value) == all.get(&one.completion.value));
+    operations
 }

@@ -21,6 +21,12 @@ pub fn mark_unknown(finding: Finding, reason: &str) -> Finding {
     }
 }
 
+/// Like [`mark_unknown`], and quotes the finding after `question`.
+pub fn mark_doubtful(finding: Finding, question: &str) -> Finding {
+    let reason = format!("{question}: {}", finding.sentence.trim_end_matches('.'));
+    mark_unknown(finding, &reason)
+}
+
 /// For a finding that stands only because further checks found nothing: makes it unknown if a limit may have stopped them.
 pub(crate) fn unless_interrupted(finding: Finding, budget: &Budget) -> Finding {
     match budget.interruption() {

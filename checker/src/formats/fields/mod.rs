@@ -1,35 +1,35 @@
 //! Assigns roles to the fields of events and operation records. All readers of named fields or columns use it.
 //!
-//! A field without a role goes to the [`audit`], which lists it as unused or rejects the file.
+//! A field without a role goes to the [`audit`](super::audit), which lists it as unused or rejects the file.
 
-mod audit;
 mod roles;
+
+use std::borrow::Cow;
 
 use rustc_hash::FxHashMap;
 
 use super::FormatError;
+use super::audit::{Findings, Phase, RoleRules};
 use super::mapped::{is_code, reports_absent_key};
 use super::marks::is_zero;
 use super::options::{ReadOptions, same_name};
 use super::scan::{Datum, Notation, ScanError, Scanner, UNCLOSED_MAP};
 use super::values::{quote, spelling};
-use audit::Audit;
 use roles::Rank;
 
-pub(super) use audit::{Findings, Phase, argument};
-pub(super) use roles::{Hint, Layout, Role, split_words};
+pub(super) use roles::{Hint, Layout, Role, may_qualify_key, split_words};
 
 /// The fields of one record.
 pub(super) struct Row<'a> {
     data: [Datum<'a>; Role::COUNT],
     /// The field that each datum came from.
-    source: [u32; Role::COUNT],
+    pub source: [u32; Role::COUNT],
     /// A bit for each role present in the record, even if null.
     present: u32,
     /// Further parts of the key, with their fields.
     key_parts: Vec<(u32, Datum<'a>)>,
     /// Fields that are neither used nor null.
-    unused: Vec<(u32, Datum<'a>)>,
+    pub unused: Vec<(u32, Datum<'a>)>,
     /// A field that has two different values.
     repeated: Option<u32>,
 }
@@ -102,9 +102,9 @@ impl<'a> Row<'a> {
     }
 }
 
-struct Field {
-    name: String,
-    role: Option<Role>,
+pub(super) struct Field {
+    pub name: String,
+    pub role: Option<Role>,
     rank: Rank,
     next: Prediction,
 }
@@ -167,7 +167,7 @@ pub(super) struct Fields<'o> {
     /// The first stands for the beginning of a record.
     fields: Vec<Field>,
     by_name: FxHashMap<Box<[u8]>, u32>,
-    audit: Audit,
+    audit: RoleRules,
 }
 
 impl<'o> Fields<'o> {
@@ -183,7 +183,7 @@ impl<'o> Fields<'o> {
             options,
             fields: vec![beginning],
             by_name: FxHashMap::default(),
-            audit: Audit::default(),
+            audit: RoleRules::default(),
         }
     }
 
@@ -220,7 +220,7 @@ impl<'o> Fields<'o> {
                 if scanner.close(b'}')? {
                     return Ok(());
                 }
-                field = self.scan_name(scanner, from, field)?;
+                field = self.learn_name(scanner, from, field)?;
             }
             // The common kinds of data are stored directly: copying them out of a `Result` stalls the processor.
             if let Some(text) = scanner.short_string() {
@@ -233,20 +233,8 @@ impl<'o> Fields<'o> {
         }
     }
 
-    fn scan_name(&mut self, scanner: &mut Scanner, from: usize, previous: u32) -> Result<u32, ScanError> {
-        let name = scanner.datum()?;
-        if name.is_nested() {
-            return Err(UNCLOSED_MAP);
-        }
-        if matches!(name, Datum::Text(name) | Datum::Escaped(name) if name.contains(&b'\n')) {
-            return Err(ScanError::Malformed("a field name has no closing quotation mark"));
-        }
-        // This also fails if the end of the text may have cut the name short.
-        scanner.peek()?;
-        let field = match name {
-            Datum::Text(name) => self.number(name),
-            other => self.number(spelling(other).as_bytes()),
-        };
+    fn learn_name(&mut self, scanner: &mut Scanner, from: usize, previous: u32) -> Result<u32, ScanError> {
+        let field = self.number(&scan_name(scanner)?);
         self.fields[previous as usize].next = Prediction::new(scanner.since(from), scanner.notation(), field);
         Ok(field)
     }
@@ -377,6 +365,20 @@ impl<'o> Fields<'o> {
             hint,
         ))
     }
+}
+
+/// Takes the name of an entry, and the space after it.
+pub(super) fn scan_name<'a>(scanner: &mut Scanner<'a>) -> Result<Cow<'a, [u8]>, ScanError> {
+    let name = match scanner.datum()? {
+        Datum::Nested(..) => return Err(UNCLOSED_MAP),
+        Datum::Text(name) | Datum::Escaped(name) if name.contains(&b'\n') => {
+            return Err(ScanError::Malformed("a field name has no closing quotation mark"));
+        }
+        Datum::Text(name) => name.into(),
+        name => spelling(name).into_owned().into_bytes().into(),
+    };
+    // This also fails if the end of the text may have cut the name short.
+    scanner.peek().map(|_| name)
 }
 
 fn role_of(name: &str, layout: Layout, options: &ReadOptions) -> Option<(Role, Rank)> {

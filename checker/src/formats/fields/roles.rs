@@ -238,7 +238,7 @@ impl Hint {
 }
 
 /// Whether a field beside the key may be a part of it. Without a key, these names have other uses too.
-pub(super) fn may_qualify_key(name: &str, value: &str) -> bool {
+pub(in crate::formats) fn may_qualify_key(name: &str, value: &str) -> bool {
     match split_words(name).concat().trim_end_matches("id") {
         // A word such as `majority` names a fault.
         "partition" => value.contains(|c: char| c.is_ascii_digit()) && !value.contains([',', '|', ' ']),

@@ -1,8 +1,8 @@
 //! A question about a file that only the user can answer, with an option for each answer.
 
 use crate::formats::FormatError;
-use crate::formats::fields::argument;
 use crate::formats::marks::known_function;
+use crate::formats::values::argument;
 use crate::history::Function;
 
 /// A longer value is matched by its beginning.

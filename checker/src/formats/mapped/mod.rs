@@ -4,24 +4,24 @@
 //! leads to a [`plan`] for each function, by which the second pass builds [`rows`]. Whatever could be read in several ways is a
 //! [`Doubt`], and a file with a doubt gets no verdict.
 
-mod doubt;
+pub(super) mod doubt;
 mod draft;
 mod empty_values;
-mod names;
+pub(super) mod names;
 mod outcome;
-mod own;
-mod paths;
-mod plan;
+pub(super) mod own;
+pub(super) mod paths;
+pub(super) mod plan;
 mod questions;
-mod rows;
+pub(super) mod rows;
 mod source;
-mod survey;
+pub(super) mod survey;
 mod times;
 mod unclear_values;
-mod unused;
 
 use std::io::{self, BufRead};
 
+use super::audit::OutcomeRules;
 use super::fields::{Fields, Layout, Role, Row};
 use super::maps::{Syntax, for_each_map};
 use super::operations::OperationReader;
@@ -38,7 +38,6 @@ use plan::{Plan, Use};
 use source::Source;
 use survey::{Classifier, Kind, Survey};
 use times::{Counters, ZeroEnds};
-use unused::UnusedFields;
 
 pub use doubt::Doubt;
 pub use draft::Draft;
@@ -180,7 +179,8 @@ pub(super) fn read(
     input
         .read_to_end(&mut text)
         .map_err(|error| FormatError::input(1, &error))?;
-    let (source, mut paths, classifier) = open(&text, format, options)?;
+    let parts = context.parts.clone();
+    let (source, mut paths, classifier) = open(&text, &parts, format, options)?;
     if !options.own_operations.is_empty() {
         return own::read(source, paths, classifier, context);
     }
@@ -198,7 +198,7 @@ pub(super) fn read(
             .iter()
             .map(|class| outcome::acknowledgements(&paths, &survey, class))
             .collect(),
-        unused: UnusedFields::new(&survey, &plans),
+        unused: OutcomeRules::new(&survey, &plans),
         survey: &survey,
         plans: &plans,
         doubt: source.doubts.first().cloned(),
@@ -223,6 +223,7 @@ pub(super) fn read(
 
 fn open<'t>(
     text: &'t [u8],
+    parts: &'t Parts,
     format: FileFormat,
     options: &'t ReadOptions,
 ) -> Result<(Source<'t>, Paths<'t>, Classifier), FormatError> {
@@ -231,7 +232,7 @@ fn open<'t>(
         FileFormat::Edn | FileFormat::KvLog => Some(Syntax::Edn),
         _ => Some(Syntax::Json),
     };
-    let (source, mut paths) = (Source::find(text, syntax, options)?, Paths::new(options));
+    let (source, mut paths) = (Source::find(text, parts, syntax, options)?, Paths::new(options));
     let classifier = Classifier::new(
         &source,
         &mut paths,
@@ -249,7 +250,7 @@ struct Pass<'p> {
     reader: Reader<'p>,
     /// The reader's number for each path.
     fields: Vec<u32>,
-    unused: UnusedFields<'p>,
+    unused: OutcomeRules<'p>,
     doubt: Option<Doubt>,
     possible_miss: Option<Doubt>,
     zero_ends: ZeroEnds,

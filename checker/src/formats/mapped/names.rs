@@ -9,7 +9,7 @@ use crate::formats::values::spelling;
 
 /// What a boolean field says if it is true.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Flag {
+pub(in crate::formats) enum Flag {
     Found,
     Absent,
     Indeterminate,
@@ -28,7 +28,7 @@ fn is_among(word: &str, list: &str) -> bool {
 }
 
 /// Whether any word of a name is in a list.
-pub(super) fn has_word(name: &str, list: &str) -> bool {
+pub(in crate::formats) fn has_word(name: &str, list: &str) -> bool {
     split_words(name).iter().any(|word| is_among(word, list))
 }
 
@@ -59,7 +59,7 @@ pub(in crate::formats) fn suggests_role(name: &str) -> bool {
     Role::named(name).is_some() || compound_role(name).is_some()
 }
 
-pub(super) fn flag(name: &str) -> Option<Flag> {
+pub(in crate::formats) fn flag(name: &str) -> Option<Flag> {
     Some(match name.strip_prefix("is").unwrap_or(name) {
         "found" | "exists" | "present" | "hasvalue" => Flag::Found,
         "notfound" | "missing" | "absent" | "nil" => Flag::Absent,
@@ -86,7 +86,7 @@ fn word_of(datum: Datum<'_>) -> Option<Cow<'_, str>> {
 
 /// The outcome that a status, a tag or a result names.
 #[inline]
-pub(super) fn signal(datum: Datum) -> Option<Signal> {
+pub(in crate::formats) fn signal(datum: Datum) -> Option<Signal> {
     match datum {
         Datum::Text(b"ok") => Some(Signal::Ok),
         Datum::Text([] | [.., b'0'..=b'9']) => None,
@@ -190,7 +190,7 @@ pub(in crate::formats) fn is_code(name: &str) -> bool {
     has_word(name, "code errno errors exception rc reason sqlstate")
 }
 
-pub(super) fn suggests_failure(text: &str) -> bool {
+pub(in crate::formats) fn suggests_failure(text: &str) -> bool {
     has_word(
         text,
         "canceled cancelled deadline err error fail failed failure refused timed timeout unavailable unknown",
@@ -198,7 +198,7 @@ pub(super) fn suggests_failure(text: &str) -> bool {
 }
 
 /// Whether a name says that its field does not hold an outcome or a value.
-pub(super) fn is_harmless(name: &str, is_flag: bool) -> bool {
+pub(in crate::formats) fn is_harmless(name: &str, is_flag: bool) -> bool {
     const CIRCUMSTANCES: &str = "cached fault hops id label member nemesis partition peer redirected redirects remarks retried round scenario \
                                  step target tries view workload";
     if is_code(name) || suggests_failure(name) && (is_flag || !has_word(name, "deadline timeout")) {

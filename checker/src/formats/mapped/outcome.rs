@@ -26,7 +26,7 @@ pub(super) struct Record<'r> {
 
 /// What the fields of one record say.
 #[derive(Default)]
-pub(super) struct Evidence {
+pub(in crate::formats) struct Evidence {
     /// The fields whose datum a mark explains.
     pub marked: Vec<usize>,
     /// The fields that have an outcome in place of a value.

@@ -1,16 +1,13 @@
 //! Flattens a record into its fields, each named by a path such as `output.value`.
 
-use std::borrow::Cow;
-
 use rustc_hash::FxHashMap;
 
 use super::names;
 use crate::formats::ReadOptions;
-use crate::formats::fields::{Hint, Layout, Prediction, Role};
+use crate::formats::fields::{Hint, Layout, Prediction, Role, scan_name};
 use crate::formats::marks::known_function;
 use crate::formats::options::same_name;
-use crate::formats::scan::{Datum, ScanError, Scanner, UNCLOSED_MAP};
-use crate::formats::values::spelling;
+use crate::formats::scan::{Datum, ScanError, Scanner};
 use crate::history::Function;
 
 /// The record itself.
@@ -34,7 +31,7 @@ pub(super) fn datum_at<'a>(cells: &[Cell<'a>], path: usize) -> Datum<'a> {
 
 /// The part of a record that a field is in.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Side {
+pub(in crate::formats) enum Side {
     #[default]
     Unknown,
     Request,
@@ -43,7 +40,7 @@ pub(super) enum Side {
 }
 
 #[derive(Default)]
-pub(super) struct Path {
+pub(in crate::formats) struct Path {
     pub text: String,
     /// The last name, as in the file and normalized.
     pub name: String,
@@ -90,7 +87,7 @@ impl Path {
 }
 
 /// The paths of a file. A parent's number is lower than those of its children.
-pub(super) struct Paths<'o> {
+pub(in crate::formats) struct Paths<'o> {
     pub all: Vec<Path>,
     pub options: &'o ReadOptions,
 }
@@ -276,16 +273,4 @@ pub(super) fn for_each_entry<'a>(
         visit(&scan_name(scanner)?, scanner.datum()?)?;
     }
     Ok(())
-}
-
-/// Takes the name of an entry, and the space after it.
-fn scan_name<'a>(scanner: &mut Scanner<'a>) -> Result<Cow<'a, [u8]>, ScanError> {
-    let name = match scanner.datum()? {
-        Datum::Nested(..) => return Err(UNCLOSED_MAP),
-        Datum::Text(name) if name.contains(&b'\n') => return Err(UNCLOSED_MAP),
-        Datum::Text(name) => name.into(),
-        name => spelling(name).into_owned().into_bytes().into(),
-    };
-    // This also fails if the end of the text may have cut the name short.
-    scanner.peek().map(|_| name)
 }

@@ -12,7 +12,7 @@ use crate::formats::scan::Datum;
 use crate::history::Function;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Use {
+pub(in crate::formats) enum Use {
     Role(Role),
     Flag(Flag),
     /// Its name is the outcome, as in `{"Timeout": {}}`.
@@ -23,7 +23,7 @@ pub(super) enum Use {
 }
 
 /// The uses of the fields in one class of records. The lists are indexed by path.
-pub(super) struct Plan {
+pub(in crate::formats) struct Plan {
     pub uses: Vec<Use>,
     pub is_given: Vec<bool>,
     /// Whether a collection in this field only groups other fields.
@@ -36,7 +36,7 @@ pub(super) struct Plan {
 
 impl Plan {
     /// One plan for each class.
-    pub fn all(paths: &Paths, survey: &Survey, classifier: &Classifier) -> Vec<Plan> {
+    pub(super) fn all(paths: &Paths, survey: &Survey, classifier: &Classifier) -> Vec<Plan> {
         let planner = |class| Planner {
             paths,
             survey,

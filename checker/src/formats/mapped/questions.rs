@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::doubt::Doubt;
 use super::names;
-use super::paths::{Cell, Paths, ROOT, Side};
+use super::paths::{Cell, Paths, ROOT, Side, for_each_entry};
 use super::plan::{Plan, Use};
 use super::survey::{Class, Kind, Survey};
-use crate::formats::fields::{Layout, Role, argument};
+use crate::formats::audit::{MAX_CODES, Tally};
+use crate::formats::fields::Role;
 use crate::formats::marks::{Signal, is_zero};
-use crate::formats::scan::Datum;
-use crate::formats::values::{literal, quote, spelling};
-use crate::formats::{FormatError, ReadOptions, input};
+use crate::formats::scan::{Datum, Scanner};
+use crate::formats::values::{argument, literal, quote, spelling};
+use crate::formats::{FormatError, Parts, ReadOptions, input, parts};
 
-/// A field with more values holds data, not codes.
-const MAX_CODES: usize = 12;
 const MAX_SAMPLES: usize = 12;
 const MAX_FIELDS: usize = 24;
+const MAX_TUPLE: usize = 4;
 
 /// The open questions about a file.
 #[derive(Debug, Default)]
@@ -28,27 +28,45 @@ pub struct Questions {
     pub doubts: Vec<Doubt>,
 }
 
+/// What a field leaves open.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Topic {
+    #[default]
+    Role,
+    Function,
+    Outcome,
+    EmptyResult,
+}
+
 /// What is unexplained in one field.
 #[derive(Default)]
 struct Field {
     line: u64,
-    /// Its role, unless some records do not use it.
-    role: Option<Role>,
-    /// The first few values, with their counts.
-    values: BTreeMap<String, u64>,
-    /// The values that may stand for nothing.
-    empty: BTreeSet<String>,
+    topic: Topic,
+    values: Tally,
+    /// The values that may stand for nothing or for an error.
+    special: Tally,
     has_records: bool,
+    /// The length of its lists, which may be tuples such as `[start, end]`.
+    width: usize,
 }
 
 impl Questions {
-    /// Surveys the text that [`Parts`](crate::formats::Parts) has read.
-    pub fn of(text: &[u8], options: &ReadOptions) -> Result<Self, FormatError> {
+    /// Surveys the text that `parts` has read.
+    pub fn of(text: &[u8], parts: &Parts, options: &ReadOptions) -> Result<Self, FormatError> {
         let (format, _) = input::prepare(text, options)?;
-        let (source, mut paths, mut classifier) = super::open(text, format, options)?;
+        let (source, mut paths, mut classifier) = super::open(text, parts, format, options)?;
         let survey = Survey::of(&source, &mut paths, classifier.clone())?;
         let plans = Plan::all(&paths, &survey, &classifier);
         let (mut fields, mut shapes) = (BTreeMap::<usize, Field>::new(), BTreeSet::new());
+        let is_known = |class: &Class| {
+            class
+                .f
+                .as_ref()
+                .is_some_and(|f| options.function(f.name()).is_some())
+        };
+        // Beside an unknown function, a known name such as `send` may belong to another model.
+        let knows_functions = survey.classes.iter().all(is_known);
         let mut all = Questions {
             samples: Vec::new(),
             doubts: source.doubts.clone(),
@@ -69,15 +87,22 @@ impl Questions {
                 if used == Use::Role(Role::Function) {
                     shape.2 = Some(literal(datum));
                 }
-                if let Some(role) = unexplained(paths, &survey.classes[at], &plans, at, (path, datum)) {
+                if let Some(topic) = unexplained(
+                    paths,
+                    &survey.classes[at],
+                    &plans,
+                    at,
+                    knows_functions,
+                    (path, datum),
+                ) {
                     fields
                         .entry(path)
                         .or_insert_with(|| Field {
                             line,
-                            role,
+                            topic,
                             ..Field::default()
                         })
-                        .add(role, datum);
+                        .add(topic, datum, line);
                 }
             }
             let is_new_function = || {
@@ -88,7 +113,7 @@ impl Questions {
             if (shapes.len() < MAX_SAMPLES || shapes.len() < 2 * MAX_SAMPLES && is_new_function())
                 && shapes.insert(shape)
             {
-                let leaves = cells.iter().filter(|cell| !is_map(cell.1)).take(MAX_FIELDS);
+                let leaves = cells.iter().filter(|cell| !cell.1.is_map()).take(MAX_FIELDS);
                 let leaves =
                     leaves.map(|(path, datum)| format!("{}={}", paths.all[*path].text, literal(*datum)));
                 all.samples.push((line, Vec::from_iter(leaves).join(", ")));
@@ -102,31 +127,43 @@ impl Questions {
         let roles = Vec::from_iter(
             missing
                 .chain([Role::Value, Role::Output])
-                .chain((classifier.layout == Layout::Events && !has(Role::Time)).then_some(Role::Time))
+                .chain((!has(Role::Start) && !has(Role::Time)).then_some(Role::Time))
                 .map(Role::name),
         )
         .join(", ");
-        all.doubts.extend(fields.iter().map(|(path, field)| {
-            let path = &paths.all[*path].text;
-            let doubt = field.ask(path, &roles, has(Role::Function));
-            let lists = source
-                .lists
-                .first()
-                .map_or(String::new(), |(list, _)| format!("{list}."));
-            match field.has_records {
-                true => doubt.or(
-                    "it holds the records",
-                    format!("--records {}", argument(&format!("{lists}*.{path}"))),
-                ),
-                false => doubt,
+        if parts.count() > 1 && !has(Role::Process) {
+            let doubt = Doubt::new(1, "the records name no process".to_owned());
+            all.doubts
+                .push(doubt.or_field("each file is one client", "process", parts::FILE));
+        }
+        for (number, field) in fields {
+            let path = &paths.all[number];
+            let is_optional = !path.has_role(Role::Error)
+                && survey
+                    .classes
+                    .iter()
+                    .any(|class| class.counts[number].present < class.records);
+            let mut doubt = field.ask(&path.text, &roles, has(Role::Function), is_optional);
+            if field.has_records {
+                let outer = source
+                    .lists
+                    .first()
+                    .map_or(String::new(), |(list, _)| format!("{list}."));
+                let list = format!("{outer}*.{}", path.text);
+                doubt = doubt.or("it holds the records", format!("--records {}", argument(&list)));
+                if !has(Role::Function) && options.lists.is_empty() {
+                    let mut options = options.clone();
+                    options.select_records(&list);
+                    let inner = Self::of(text, parts, &options).unwrap_or_default();
+                    all.samples.extend(inner.samples);
+                    all.doubts.extend([doubt].into_iter().chain(inner.doubts));
+                    continue;
+                }
             }
-        }));
+            all.doubts.push(doubt);
+        }
         Ok(all)
     }
-}
-
-fn is_map(datum: Datum) -> bool {
-    matches!(datum, Datum::Nested([b'{', ..], _))
 }
 
 fn may_be_empty(datum: Datum) -> bool {
@@ -135,14 +172,15 @@ fn may_be_empty(datum: Datum) -> bool {
         || matches!(datum, Datum::Text(text) | Datum::Escaped(text) if text.len() < 32 && !text.iter().any(u8::is_ascii_digit) && names::suggests_absence(&spelling(datum)))
 }
 
-/// If a datum needs an explanation: the role of its field, if that has one.
+/// The question about a datum, if it needs an explanation.
 fn unexplained(
     paths: &Paths,
     class: &Class,
     plans: &[Plan],
     at: usize,
+    knows_functions: bool,
     (number, datum): Cell,
-) -> Option<Option<Role>> {
+) -> Option<Topic> {
     let (path, plan, options) = (&paths.all[number], &plans[at], paths.options);
     let parent = &paths.all[path.parent];
     let is_marked = path
@@ -157,62 +195,68 @@ fn unexplained(
         .iter()
         .flat_map(|one| one.arguments.iter().chain(&one.result_fields))
         .any(|name| names::normalize(name) == path.word);
-    let is_known = class
-        .f
-        .as_ref()
-        .is_some_and(|f| options.function(f.name()).is_some());
     match plan.uses[number] {
         _ if is_marked || path.given == Some(Role::Ignored) || is_in_model => None,
-        Use::Role(Role::Function) => (!is_known).then_some(Some(Role::Function)),
+        Use::Role(Role::Function) => (!knows_functions).then_some(Topic::Function),
         Use::Role(Role::Status | Role::Error) => {
             let is_clear = matches!(
                 names::signal(datum),
                 Some(Signal::Ok | Signal::Info | Signal::Fail)
             ) || matches!(datum, Datum::Bool(true) | Datum::Text(b""));
-            (!is_clear).then_some(Some(Role::Status))
+            (!is_clear).then_some(Topic::Outcome)
         }
         Use::Role(Role::Value | Role::Output) => {
-            (may_be_empty(datum) && path.side != Side::Request && (class.reads() || !is_known))
-                .then_some(Some(Role::Output))
+            (may_be_empty(datum) && path.side != Side::Request && (class.reads() || !knows_functions))
+                .then_some(Topic::EmptyResult)
         }
         // Only every event's index orders them.
         Use::Role(Role::Index) => plans
             .iter()
             .any(|other| other.paths_of(Role::Index).next().is_none())
-            .then_some(None),
+            .then_some(Topic::Role),
         Use::Role(_) | Use::Flag(_) | Use::Tag(_) => None,
         _ if is_in_data || class.counts[number].nonzero == 0 => None,
-        _ if is_map(datum) => path.role.is_none().then_some(None),
-        Use::Unused => Some(None),
-        Use::Skipped => (path.side == Side::Response).then_some(None),
+        _ if datum.is_map() => path.role.is_none().then_some(Topic::Role),
+        Use::Unused => Some(Topic::Role),
+        Use::Skipped => (path.side == Side::Response).then_some(Topic::Role),
     }
 }
 
 impl Field {
-    fn add(&mut self, role: Option<Role>, datum: Datum) {
+    fn add(&mut self, topic: Topic, datum: Datum, line: u64) {
         let text = if datum.is_nested() {
             "…".into()
         } else {
             spelling(datum)
         };
-        self.role = self.role.and(role);
+        if self.topic != Topic::Role {
+            self.topic = topic;
+        }
         self.has_records |= matches!(datum, Datum::Nested([b'[', inside @ ..], _) if inside.trim_ascii_start().starts_with(b"{"));
-        if self.empty.len() < MAX_CODES && may_be_empty(datum) {
-            self.empty.insert(text.to_string());
+        if let Datum::Nested(list @ [b'[', ..], notation) = datum {
+            let mut width = 0;
+            let _ = for_each_entry(&mut Scanner::new(list, notation), |_, _| {
+                width += 1;
+                Ok(())
+            });
+            self.width = self.width.max(width);
         }
-        if self.values.len() <= MAX_CODES || self.values.contains_key(&*text) {
-            *self.values.entry(text.into_owned()).or_default() += 1;
+        let is_word = matches!(datum, Datum::Text(word) if !word.iter().any(u8::is_ascii_digit));
+        // Ordinary words may be data, so they leave room for the others.
+        if is_word && self.special.len() < MAX_CODES / 2 || may_be_empty(datum) {
+            self.special.add(&text, line);
         }
+        self.values.add(&text, line);
     }
 
-    fn ask(&self, path: &str, roles: &str, has_function: bool) -> Doubt {
+    fn ask(&self, path: &str, roles: &str, has_function: bool, is_optional: bool) -> Doubt {
         let has_codes =
-            self.role.is_some() || self.values.len() <= MAX_CODES && !self.values.contains_key("…");
+            self.topic != Topic::Role || self.values.are_codes() && !self.values.contains_key("…");
         let counts = self
             .values
             .iter()
             .filter(|_| has_codes)
-            .map(|(value, count)| format!("{} ({count}×)", quote(value)));
+            .map(|(value, (count, _))| format!("{} ({count}×)", quote(value)));
         let values = if has_codes {
             Vec::from_iter(counts).join(", ")
         } else {
@@ -227,24 +271,25 @@ impl Field {
         let mark =
             |answer, meaning| move |doubt: Doubt, value: &String| doubt.or_mark(answer, meaning, path, value);
         let codes = self.values.keys().filter(|_| has_codes);
+        let null = (has_codes && is_optional).then(|| "null".to_owned());
         let absent = mark("this result means that nothing was found", "absent");
-        match self.role {
-            Some(Role::Function) => codes.fold(
+        match self.topic {
+            Topic::Function => codes.fold(
                 doubt("Which function is each?"),
                 mark("a model has it", "FUNCTION"),
             ),
-            Some(Role::Status) => codes.fold(
+            Topic::Outcome => codes.chain(&null).fold(
                 doubt("Which outcome is each?"),
                 mark("it is an outcome", "OUTCOME"),
             ),
-            Some(_) => codes.fold(doubt("Is that a value of the store?"), |doubt, value| {
+            Topic::EmptyResult => codes.fold(doubt("Is that a value of the store?"), |doubt, value| {
                 let initial = format!("--initial {}", argument(value));
                 mark("it is an ordinary value", "ok")(
                     absent(doubt, value).or("it is the initial value", initial),
                     value,
                 )
             }),
-            None => {
+            Topic::Role => {
                 let doubt = doubt(&format!("It is not used. Is it one of: {roles}?")).or_field(
                     "it has a role",
                     "ROLE",
@@ -254,9 +299,15 @@ impl Field {
                     .clone()
                     .filter(|_| !has_function)
                     .fold(doubt, mark("it names a function", "FUNCTION"));
-                let doubt = codes.fold(doubt, mark("it is an outcome", "OUTCOME"));
-                self.empty
-                    .iter()
+                let positions = (0..self.width).filter(|_| self.width <= MAX_TUPLE && !self.has_records);
+                let doubt = positions.fold(doubt, |doubt, at| {
+                    doubt.or_field("this element has a role", "ROLE", &format!("{path}.{at}"))
+                });
+                let doubt = codes
+                    .chain(&null)
+                    .fold(doubt, mark("it is an outcome", "OUTCOME"));
+                self.special
+                    .keys()
                     .filter(|_| !has_codes)
                     .fold(doubt, mark("it is an outcome", "OUTCOME"))
                     .or_ignore(path)

@@ -14,7 +14,7 @@ use crate::formats::values::{quote, spelling, whole_number};
 use crate::history::{Function, PRECONDITION_FAILED};
 
 /// A record as it was understood.
-pub(super) struct Translation<'r> {
+pub(in crate::formats) struct Translation<'r> {
     pub row: Row<'r>,
     pub signal: Signal,
     pub evidence: Evidence,

@@ -3,14 +3,14 @@
 use super::doubt::Doubt;
 use super::names::{has_word, normalize, suggests_role};
 use super::paths::{Cell, Paths, ROOT, for_each_entry, join};
-use crate::formats::fields::{Role, argument};
+use crate::formats::fields::Role;
 use crate::formats::maps::{Syntax, count_lines, for_each_map, syntax_error};
 use crate::formats::marks::is_zero;
 use crate::formats::options::same_name;
 use crate::formats::scan::{Datum, ScanError, Scanner};
 use crate::formats::table::Table;
-use crate::formats::values::{Values, quote};
-use crate::formats::{FormatError, ReadOptions};
+use crate::formats::values::{Values, argument, quote};
+use crate::formats::{FormatError, Parts, ReadOptions, parts};
 use crate::history::Value;
 
 /// The field that names a record's list, if there are several lists.
@@ -25,6 +25,7 @@ pub(super) const RELEVANT: &str =
 
 pub(super) struct Source<'t> {
     text: &'t [u8],
+    parts: &'t Parts,
     /// `None` for a table.
     syntax: Option<Syntax>,
     /// The lists with their paths, in file order; empty if the records are not inside an object.
@@ -37,9 +38,15 @@ pub(super) struct Source<'t> {
 }
 
 impl<'t> Source<'t> {
-    pub fn find(text: &'t [u8], syntax: Option<Syntax>, options: &ReadOptions) -> Result<Self, FormatError> {
+    pub fn find(
+        text: &'t [u8],
+        parts: &'t Parts,
+        syntax: Option<Syntax>,
+        options: &ReadOptions,
+    ) -> Result<Self, FormatError> {
         let mut source = Source {
             text,
+            parts,
             syntax,
             lists: Vec::new(),
             unused: Vec::new(),
@@ -47,7 +54,7 @@ impl<'t> Source<'t> {
             doubts: Vec::new(),
         };
         let mut fields = Vec::new();
-        if let Some(whole) = source.enclosing_object(options)? {
+        for whole in source.enclosing_objects(options)? {
             collect(String::new(), whole, 0, options, &mut fields).map_err(|error| syntax_error(1, error))?;
         }
         fields.retain(|(path, _)| {
@@ -91,10 +98,12 @@ impl<'t> Source<'t> {
         source.initial = others
             .iter()
             .find_map(|(path, datum)| Some((path.clone(), initial_value(path, *datum)?)));
-        let is_initial = |path: &String| source.initial.as_ref().is_some_and(|(name, _)| name == path);
+        let is_initial = |path: &String, datum| {
+            initial_value(path, datum).is_some_and(|value| source.initial == Some((path.clone(), value)))
+        };
         for (path, datum) in others
             .into_iter()
-            .filter(|(path, datum)| !is_empty(*datum) && !is_initial(path))
+            .filter(|(path, datum)| !is_empty(*datum) && !is_initial(path, *datum))
         {
             let is_similar = |other: &[String]| {
                 let has_data = other
@@ -117,7 +126,9 @@ impl<'t> Source<'t> {
                 );
                 source.doubts.push(Doubt::new(1, problem).or_ignore(&path));
             }
-            source.unused.push(path);
+            if source.parts.count() < 2 || !source.unused.contains(&path) {
+                source.unused.push(path);
+            }
         }
         for (path, datum) in lists {
             source.lists.push(match datum {
@@ -128,29 +139,29 @@ impl<'t> Source<'t> {
         Ok(source)
     }
 
-    /// The file's only value, unless that is a record or the list of records.
-    fn enclosing_object(&self, options: &ReadOptions) -> Result<Option<Datum<'t>>, FormatError> {
+    /// Each file's only value, unless that is a record or the list of records.
+    fn enclosing_objects(&self, options: &ReadOptions) -> Result<Vec<Datum<'t>>, FormatError> {
         let Some(syntax) = self.syntax else {
-            return Ok(None);
+            return Ok(Vec::new());
         };
         let mut scanner = Scanner::new(self.text, syntax.notation());
         if options.lists.is_empty() && scanner.peek() != Ok(b'{') {
-            return Ok(None);
+            return Ok(Vec::new());
         }
-        Ok(match (scanner.datum(), scanner.peek()) {
-            (Ok(whole), Err(ScanError::End)) => {
-                let is_record = || {
-                    let roles =
-                        Vec::from_iter(entries(whole).iter().filter_map(|(name, _)| Role::named(name)));
-                    roles.contains(&Role::Process) && roles.contains(&Role::Function)
-                };
-                (!options.lists.is_empty() || !is_record()).then_some(whole)
+        let is_record = |whole: &Datum| {
+            let roles = Vec::from_iter(entries(*whole).iter().filter_map(|(name, _)| Role::named(name)));
+            roles.contains(&Role::Process) && roles.contains(&Role::Function)
+        };
+        let objects: Result<Vec<_>, _> = (0..self.parts.count().max(1)).map(|_| scanner.datum()).collect();
+        match (objects, scanner.peek()) {
+            (Ok(all), Err(ScanError::End))
+                if !options.lists.is_empty() || all.iter().all(|one| one.is_map() && !is_record(one)) =>
+            {
+                Ok(all)
             }
-            (Err(ScanError::Short), _) if self.text.contains(&b'[') => {
-                return Err(syntax_error(1, ScanError::Short));
-            }
-            _ => None,
-        })
+            (Err(ScanError::Short), _) if self.text.contains(&b'[') => Err(syntax_error(1, ScanError::Short)),
+            _ => Ok(Vec::new()),
+        }
     }
 
     /// Calls `take` with each record and its line. Returns the line of a truncated last record.
@@ -159,6 +170,13 @@ impl<'t> Source<'t> {
         paths: &mut Paths,
         take: &mut impl FnMut(&Paths, &[Cell], u64) -> Result<(), FormatError>,
     ) -> Result<Option<u64>, FormatError> {
+        let file = match self.parts.count() > 0 && paths.options.role_of(parts::FILE).is_some() {
+            true => paths
+                .number(ROOT, parts::FILE.as_bytes())
+                .map_err(|error| syntax_error(1, error))?,
+            false => None,
+        };
+        let file_at = |line| Some((file?, Datum::Text(self.parts.locate(line)?.0.as_bytes())));
         let Some(syntax) = self.syntax else {
             let mut table = Table::open(self.text, paths.options)?;
             let (names, mut columns) = (table.names(), Vec::new());
@@ -174,10 +192,12 @@ impl<'t> Source<'t> {
                 for (path, datum) in columns.iter().zip(data) {
                     paths.add_at(*path, *datum, &mut cells);
                 }
+                cells.extend(file_at(line));
                 take(paths, &cells, line)
             })?;
             return Ok(None);
         };
+        let has_groups = self.lists.iter().any(|(name, _)| *name != self.lists[0].0);
         let whole = [(String::new(), self.text)];
         let (mut torn, mut position, mut lines) = (None, 0, 0);
         for (name, list) in if self.lists.is_empty() {
@@ -191,7 +211,8 @@ impl<'t> Source<'t> {
                 let mut cells = Vec::with_capacity(16);
                 paths.flatten(ROOT, scanner, &mut cells)?;
                 let mut cells: Vec<Cell> = cells;
-                if self.lists.len() > 1 {
+                cells.extend(file_at(lines + line));
+                if has_groups {
                     paths.add(ROOT, GROUP, Datum::Text(name.as_bytes()), &mut cells)?;
                 }
                 Ok(take(paths, &cells, lines + line).map_err(|error| FormatError { line, ..error })?)

@@ -20,11 +20,11 @@ const SAMPLE: usize = 100;
 const MAX_CLASSES: usize = 256;
 
 /// So few records of a function may all have the same outcome by chance.
-pub(super) const FEW: u64 = 8;
+pub(in crate::formats) const FEW: u64 = 8;
 
 /// How many records have each kind of datum in a field.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Counts {
+pub(in crate::formats) struct Counts {
     /// Including null.
     pub named: u64,
     pub present: u64,
@@ -48,7 +48,7 @@ impl Counts {
 }
 
 /// The records with one function; for events, either its invocations or its completions.
-pub(super) struct Class {
+pub(in crate::formats) struct Class {
     pub f: Option<Function>,
     pub is_invocation: bool,
     pub records: u64,
@@ -203,12 +203,12 @@ impl Classifier {
 
     /// The function that a field holds, or that is the name of a map.
     fn named_function(&mut self, paths: &Paths, cells: &[Cell]) -> Option<(usize, Function)> {
-        let candidates = cells.iter().filter_map(|&(number, datum)| {
+        let may_name =
+            |cell: &&Cell| paths.all[cell.0].has_role(Role::Function) || paths.all[cell.0].function.is_some();
+        let candidates = cells.iter().filter(may_name).filter_map(|&(number, datum)| {
             let path = &paths.all[number];
             let holds_name = path.has_role(Role::Function) && Some(number) != self.type_path;
-            if !holds_name && path.function.is_none() {
-                return None;
-            }
+
             let (f, rank) = match datum {
                 Datum::Text(name) | Datum::Escaped(name) if holds_name => {
                     let (f, is_known) = self.functions.get(name).cloned().unwrap_or_else(|| {
@@ -265,14 +265,18 @@ fn is_alone(paths: &Paths, cells: &[Cell], path: usize) -> bool {
 }
 
 #[derive(Default)]
-pub(super) struct Survey {
+pub(in crate::formats) struct Survey {
     pub classes: Vec<Class>,
     /// Words such as `pending` that were written as values, so that a read may return them.
     pub written_words: FxHashSet<String>,
 }
 
 impl Survey {
-    pub fn of(source: &Source, paths: &mut Paths, mut classifier: Classifier) -> Result<Self, FormatError> {
+    pub(super) fn of(
+        source: &Source,
+        paths: &mut Paths,
+        mut classifier: Classifier,
+    ) -> Result<Self, FormatError> {
         let mut survey = Survey::default();
         source.for_each(paths, &mut |paths, cells, line| {
             if let Kind::Client {
@@ -348,7 +352,7 @@ impl Survey {
             counts.nonzero += u64::from(!is_zero(datum));
             counts.bools += u64::from(matches!(datum, Datum::Bool(_)));
             counts.integers += u64::from(matches!(datum, Datum::Int(_)));
-            counts.maps += u64::from(matches!(datum, Datum::Nested([b'{', ..], _)));
+            counts.maps += u64::from(datum.is_map());
             counts.signals += u64::from(signal.is_some());
             let is_http_success = path.has_role(Role::Status) && matches!(datum, Datum::Int(200..=299));
             counts.successes += u64::from(signal == Some(Signal::Ok) || is_http_success);

@@ -10,10 +10,11 @@ use super::plan::{Plan, Use};
 use super::rows::Translation;
 use super::source::entries;
 use crate::formats::FormatError;
-use crate::formats::fields::{Role, argument, split_words};
+use crate::formats::clock::parse_date;
+use crate::formats::fields::{Role, split_words};
 use crate::formats::marks::{Signal, is_zero};
 use crate::formats::scan::Datum;
-use crate::formats::values::{quote, spelling, whole_number};
+use crate::formats::values::{argument, quote, spelling, whole_number};
 
 impl<'r> Record<'r> {
     pub fn first(&self, role: Role) -> Datum<'r> {
@@ -23,8 +24,12 @@ impl<'r> Record<'r> {
 
     /// The end of an operation that has a duration.
     pub fn computed_end(&self) -> Option<String> {
-        self.plan.paths_of(Role::Duration).next()?;
-        end_after(self.first(Role::Start), self.first(Role::Duration))
+        let path = self.plan.paths_of(Role::Duration).next()?;
+        end_after(
+            self.first(Role::Start),
+            self.first(Role::Duration),
+            &self.paths.all[path].name,
+        )
     }
 
     /// The end, unless it stands for an operation that never returned.
@@ -52,8 +57,42 @@ impl<'r> Record<'r> {
     }
 }
 
-pub(super) fn end_after(start: Datum, duration: Datum) -> Option<String> {
+/// The end, if the start is a date or a time since 1970, and the name of the duration gives another unit.
+fn end_across_units(start: &str, duration: &str, name: &str) -> Option<String> {
+    const SECONDS_SINCE_1970: std::ops::Range<f64> = 1.4e9..2.2e9;
+    let unit_ns = [1e6, 1e3, 1.0][names::unit(name)?];
+    // Both may have been rounded down, and an end that is too early could cause a false positive.
+    let precision = |text: &str| {
+        let fraction = text.split_once('.').unwrap_or_default().1;
+        0.1f64.powi(fraction.bytes().take_while(u8::is_ascii_digit).count() as i32)
+    };
+    let duration_ns =
+        (duration.parse::<f64>().ok().filter(|one| *one >= 0.0)? + precision(duration)) * unit_ns;
+    let Ok(number) = start.parse::<f64>() else {
+        return Some(
+            parse_date(start)?
+                .checked_add((duration_ns + precision(start) * 1e9) as u64)?
+                .to_string(),
+        );
+    };
+    let start_ns = [1e9, 1e6, 1e3, 1.0]
+        .into_iter()
+        .find(|unit| SECONDS_SINCE_1970.contains(&(number * unit / 1e9)))?;
+    // A monotonic clock in micro- or nanoseconds soon reaches such whole numbers too.
+    let is_clear = start_ns < unit_ns || start_ns > unit_ns && (start.contains('.') || unit_ns == 1e6);
+    let length = duration_ns / start_ns + precision(start);
+    is_clear.then(|| match start.parse::<u64>() {
+        Ok(start) => start.saturating_add(length as u64).to_string(),
+        Err(_) => (number + length).to_string(),
+    })
+}
+
+/// `name` is that of the duration's field.
+pub(super) fn end_after(start: Datum, duration: Datum, name: &str) -> Option<String> {
     let duration = Some(duration).filter(|duration| !duration.is_nil())?;
+    if let Some(end) = end_across_units(&spelling(start), &spelling(duration), name) {
+        return Some(end);
+    }
     let parts = [start, duration];
     Some(
         match (

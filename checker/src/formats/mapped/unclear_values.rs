@@ -11,10 +11,10 @@ use super::paths::Paths;
 use super::plan::{Plan, Use};
 use super::survey::Survey;
 use crate::formats::RawHistory;
-use crate::formats::fields::{Role, argument};
+use crate::formats::fields::Role;
 use crate::formats::marks::{Meaning, Signal};
 use crate::formats::scan::Datum;
-use crate::formats::values::{entries, quote, to_text};
+use crate::formats::values::{argument, entries, quote, to_text};
 use crate::history::access::{first_acknowledgements, read_value};
 use crate::history::{Function, Operation, Outcome, Value};
 

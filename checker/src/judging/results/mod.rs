@@ -25,7 +25,7 @@ use crate::anomaly::Classified;
 use crate::history::access::{elements_of, is_ok};
 use crate::history::{Function, History, Operation, Outcome, PRECONDITION_FAILED, Value};
 use crate::messaging::locks::{self, ACQUIRE, RELEASE};
-use crate::recorded::mark_unknown;
+use crate::recorded::{mark_doubtful, mark_unknown};
 use crate::verdict::Verdict;
 use crate::words::join_with_and;
 pub(super) use models::ResultModel;
@@ -358,11 +358,8 @@ impl<'h> Interpreted<'h> {
         } else {
             return finding;
         };
-        let reason = format!(
-            "{reason} for this violation: {}",
-            finding.sentence.trim_end_matches('.')
-        );
-        mark_unknown(finding.finding, &reason).into()
+        let reason = format!("{reason} for this violation");
+        mark_doubtful(finding.finding, &reason).into()
     }
 
     fn look_for_excuse(&self, finding: Classified, check: &dyn Fn(&History) -> Classified) -> Classified {
@@ -418,11 +415,8 @@ impl<'h> Interpreted<'h> {
         } else {
             return finding;
         };
-        let reason = format!(
-            "{reason}. The possible violation: {}",
-            finding.sentence.trim_end_matches('.')
-        );
-        mark_unknown(finding.finding, &reason).into()
+        let reason = format!("{reason}. The possible violation");
+        mark_doubtful(finding.finding, &reason).into()
     }
 
     fn check_results(

@@ -91,8 +91,10 @@ impl CheckArgs {
             Some(Guarantee::Isolation(level)) => {
                 ("--isolation", &mut self.transactions.isolation, level.name())
             }
-            Some(Guarantee::Property(Property::Mutex)) => ("--model", &mut self.model, "lock"),
-            Some(Guarantee::Property(Property::Fencing)) => ("--model", &mut self.model, "fencing"),
+            Some(Guarantee::Property(Property::Mutex | Property::Fencing)) => match self.implied_model() {
+                Some(model) if self.model.is_some() => ("--model", &mut self.model, model),
+                _ => return Ok(()),
+            },
             Some(other) => {
                 return Err(CommandError::Usage(format!(
                     "--expect {other} applies only to a test\nhint: for a recorded queue, pass --model fifo-queue, unordered-queue or total-queue"
@@ -105,6 +107,15 @@ impl CheckArgs {
                 "--expect contradicts {option} {other}"
             ))),
             _ => Ok(()),
+        }
+    }
+
+    /// The model that checks the property of `--expect`.
+    pub fn implied_model(&self) -> Option<&'static str> {
+        match self.expect? {
+            Guarantee::Property(Property::Mutex) => Some("lock"),
+            Guarantee::Property(Property::Fencing) => Some("fencing"),
+            _ => None,
         }
     }
 

@@ -150,6 +150,7 @@ impl<'a> CheckSettings<'a> {
         let model = args
             .model
             .as_deref()
+            .or(args.implied_model())
             .filter(|_| own_model.is_none())
             .map(Model::parse)
             .transpose()?;
@@ -191,11 +192,11 @@ impl<'a> CheckSettings<'a> {
         context.parts.is_declared = self.args.merge;
         let mut advice = String::new();
         let checked = self.find_source(file).and_then(|source| {
-            let checked = progress::show_during(self.args.check_limit, &self.memory, || {
-                self.check_source(file, &source, &mut context)
-            });
-            advice = self.ask(&source, &checked, &context)?;
-            checked
+            progress::show_during(self.args.check_limit, &self.memory, || {
+                let checked = self.check_source(file, &source, &mut context);
+                advice = self.ask(&source, &checked, &context)?;
+                checked
+            })
         });
         let mut checked = match checked {
             Ok(checked) => checked,
@@ -464,6 +465,7 @@ impl<'a> CheckSettings<'a> {
         };
         let choices = Choices {
             is_named: self.model.is_some(),
+            is_implied: self.args.implied_model().is_some(),
             initial,
             results: self.results(),
             isolation: self
@@ -499,9 +501,10 @@ impl<'a> CheckSettings<'a> {
             .unwrap_or_default();
         if !is_as_promised {
             let args = stored::restore_options(&record, self.model, self.args.clone());
-            let checked = match stored::restore_conventions(&record, &mut reading) {
-                Some(why) if self.model.is_none() => undecided(reading, &why),
-                _ => CheckSettings::new(&args)?.check_usual_responses(reading, notes, &responses)?,
+            let loss = stored::restore_conventions(&record, &mut reading).filter(|_| self.model.is_none());
+            let checked = match loss.or_else(|| stored::lost_sessions(&record, &args)) {
+                Some(why) => undecided(reading, &why),
+                None => CheckSettings::new(&args)?.check_usual_responses(reading, notes, &responses)?,
             };
             let run = Some(run);
             return Ok(FileResult { run, ..checked });

@@ -182,7 +182,10 @@ impl Model {
 pub fn model_options(args: &CheckArgs) -> impl Iterator<Item = &'static str> {
     let options = [
         ("--isolation", args.transactions.isolation.is_some()),
-        ("--expect", args.expect.is_some()),
+        (
+            "--expect",
+            args.expect.is_some() && args.implied_model().is_none(),
+        ),
         ("--initial", args.initial.is_some()),
         ("--nil-read", args.nil_read.is_some()),
         ("--results", args.results.is_some()),

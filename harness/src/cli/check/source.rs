@@ -48,18 +48,8 @@ impl HistorySource {
         };
         say!("merging {} files into one history", files.len());
         let text = join(files, options, &mut context.parts, memory)?;
-        let input = MemoryLimitedInput {
-            input: &text[..],
-            memory: memory.clone(),
-        };
-        formats::open_in_context(BufReader::new(input), options, context).map_err(|error| {
-            match memory.was_spent() {
-                true => CheckError::TooLarge,
-                false => CheckError::Format {
-                    file: String::new(),
-                    error,
-                },
-            }
+        read_within(Box::new(io::Cursor::new(text)), String::new(), memory, |input| {
+            formats::open_in_context(input, options, context)
         })
     }
 
@@ -68,11 +58,12 @@ impl HistorySource {
         let (HistorySource::Files(files) | HistorySource::Parts(files)) = self else {
             return None;
         };
+        let mut parts = Parts::default();
         let text = files
             .iter()
             .all(|file| file.is_file())
-            .then(|| join(files, options, &mut Parts::default(), memory))?;
-        Questions::of(&text.ok()?, options).ok()
+            .then(|| join(files, options, &mut parts, memory))?;
+        Questions::of(&text.ok()?, &parts, options).ok()
     }
 
     /// Finds out what a path names, and says so where it is not the path itself.
@@ -349,6 +340,17 @@ pub fn read<T>(
             _ => Box::new(input.chain(next)),
         };
     }
+    let file = files.first().map(|file| file.display().to_string());
+    read_within(input, file.unwrap_or_default(), memory, reader)
+}
+
+/// Reads within the memory limit. `file` is the name for errors.
+fn read_within<T>(
+    input: Box<dyn Read>,
+    file: String,
+    memory: &MemoryMonitor,
+    reader: impl FnOnce(BufReader<MemoryLimitedInput<Box<dyn Read>>>) -> Result<T, FormatError>,
+) -> Result<T, CheckError> {
     let watched = MemoryLimitedInput {
         input,
         memory: memory.clone(),
@@ -358,10 +360,7 @@ pub fn read<T>(
         if memory.was_spent() {
             return CheckError::TooLarge;
         }
-        let file = files
-            .first()
-            .map(|file| file.display().to_string())
-            .unwrap_or_default();
+
         CheckError::Format { file, error }
     })
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use clap::ValueEnum;
 use perjury_checker::formats::{FileFormat, Reading};
 use perjury_checker::models::NilRead;
+use perjury_checker::quorum::Promise;
 use perjury_results::TestRecord;
 
 use super::args::CheckArgs;
@@ -16,6 +17,7 @@ const INITIAL: &str = "initial";
 const NIL_READ: &str = "nil-read";
 const SPLIT_BY_KEY: &str = "split-by-key";
 const TABLE: &str = "table";
+const SPLIT_PROCESSES: &str = "split-processes";
 const AMBIGUOUS_ORDER: &str = "ambiguous-order";
 
 pub fn name_of(choice: impl ValueEnum) -> Option<String> {
@@ -25,7 +27,13 @@ pub fn name_of(choice: impl ValueEnum) -> Option<String> {
 pub fn settings(args: &CheckArgs, reading: &Reading, is_unknown: bool) -> BTreeMap<String, String> {
     let flag = |is_set: bool| is_set.then(|| "true".to_owned());
     let implied = || serde_json::to_string(reading.initial.as_ref()?).ok();
+    let mut ends = BTreeMap::new();
+    let overlaps = reading.history.operations.iter().any(|one| {
+        let end = one.completion.at.map_or(u64::MAX, |at| at.index);
+        ends.insert(one.process, end) > Some(one.invoked.index)
+    });
     let all = [
+        (SPLIT_PROCESSES, flag(overlaps)),
         (INITIAL, args.initial.clone().or_else(implied)),
         (
             NIL_READ,
@@ -83,6 +91,16 @@ pub fn restore_conventions(test: &TestRecord, reading: &mut Reading) -> Option<S
     ];
     let (_, loss) = losses.iter().find(|(name, _)| settings.contains_key(*name))?;
     Some(format!("{loss}: {}", test.command))
+}
+
+/// Why a stored history cannot be checked for sequential consistency, if that is expected.
+pub fn lost_sessions(test: &TestRecord, args: &CheckArgs) -> Option<String> {
+    (args.expected() == Promise::Sequential && test.settings.contains_key(SPLIT_PROCESSES)).then(|| {
+        format!(
+            "this run has renumbered the processes whose operations overlap; check the file again: {}",
+            test.command
+        )
+    })
 }
 
 /// Adds the stored options that were not given again. A model that is given gets only those that it takes.

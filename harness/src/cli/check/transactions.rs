@@ -9,7 +9,7 @@ use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, Notes, ReadOptions, Reading};
 use perjury_checker::history::access::elements_of;
 use perjury_checker::judging::reconcile_orders;
-use perjury_checker::recorded::{mark_unknown, unchecked_operations};
+use perjury_checker::recorded::{mark_doubtful, mark_unknown, unchecked_operations};
 use perjury_checker::transactions::{
     self, Bank, Isolation, IsolationLevel, Level, Object, Order, Recognised, TransactionModel, Transactions,
     long_fork,
@@ -255,12 +255,11 @@ impl TransactionOptions {
                     && self.check_isolation(&other, level, budget).finding.verdict != Verdict::Invalid
             })?;
         let reason = format!(
-            "reads return {zero}, which was never written. If keys start with it, pass --initial '{zero}'. If not, pass --initial null for this violation: {}",
-            found.finding.sentence.trim_end_matches('.')
+            "reads return {zero}, which was never written. If keys start with it, pass --initial '{zero}'. If not, pass --initial null for this violation"
         );
         Some(TransactionResult::new(
             found.model,
-            mark_unknown(found.finding.finding.clone(), &reason),
+            mark_doubtful(found.finding.finding.clone(), &reason),
         ))
     }
 

@@ -94,6 +94,7 @@ fn one_mapping_has_the_questions_that_the_first_one_hides() {
 
 #[test]
 fn an_accusation_that_rests_on_a_guess_is_a_question() {
+    const SEVERAL: &str = "--model multi-register --nil-read absent";
     const MAPS: &str = r#"put {"x":1,"y":1} / put {"x":2} / get  "#;
     for (rows, options, code, word) in [
         ("push 1 / push 2 / pop  1", "", 2, "--model fifo-queue"),
@@ -101,6 +102,39 @@ fn an_accusation_that_rests_on_a_guess_is_a_question() {
         ("push 1 / push 2 / pop  1", "--model stack", 1, ""),
         ("push 1 / push 2 / pop  2", "--model fifo-queue", 1, ""),
         ("push 1 / pop  1 / pop  1", "", 1, ""),
+        (r#"put {"x":1} / get  {"x":1,"y":0}"#, "", 2, "--initial 0"),
+        (r#"put {"x":1} / get x 1"#, "", 2, "as a map"),
+        (
+            r#"put {"x":1} / put {"y":2} / get  {"x":1,"y":2} / delete"#,
+            "",
+            2,
+            "multi-register",
+        ),
+        (
+            r#"put {"x":1} / put {"y":2} / delete / get  {"x":1,"y":2}"#,
+            "",
+            1,
+            "",
+        ),
+        (r#"put {"x":1} / put {"y":2} / get ["x"] {"x":1}"#, SEVERAL, 0, ""),
+        (
+            r#"put {"x":1} / put {"y":2} / get ["x","y"] {"x":1}"#,
+            SEVERAL,
+            1,
+            "",
+        ),
+        (
+            r#"put {"x":1} / put {"y":2} / get ["y","x"] [2,1]"#,
+            SEVERAL,
+            0,
+            "",
+        ),
+        (
+            r#"put {"x":1} / put {"y":2} / get ["x","y"] [2,1]"#,
+            SEVERAL,
+            1,
+            "",
+        ),
         (&format!(r#"{MAPS}{{"x":2,"y":1}}"#), "", 2, "multi-register"),
         (
             &format!(r#"{MAPS}{{"x":2,"y":1}}"#),
@@ -232,6 +266,39 @@ fn expect_selects_the_consistency_model() {
             );
         }
     }
+    for (rows, cause) in [
+        ("0,w,1,1,2 0,w,2,3,4 0,r,1,5,6 0,w,1,7,8", "had written 2 before"),
+        ("0,r,1,1,2 0,w,1,3,4", "came after process 0 had observed"),
+    ] {
+        let file = format!("client,op,value,start,end {rows}").replace(' ', "\n");
+        check(&[&file], "h/0 --expect sequential", 1, cause);
+    }
+    for (rows, code) in [
+        ("0 acquire a / 1 acquire a / 0 release a / 1 release a", 2),
+        ("0 acquire a / 1 acquire b / 0 release a / 1 release b", 2),
+        ("0 acquire / 1 acquire / 0 release / 1 release", 1),
+        ("0 acquire / 0 release / 1 acquire / 1 release", 0),
+    ] {
+        check(
+            &[&table(&format!("client op value / {rows}"))],
+            "h/0 --expect mutex",
+            code,
+            "",
+        );
+    }
+    let long = String::from_iter(
+        (0..300).map(|n| format!(" / {} w {n} / {} r {n} / {} delete", n % 7, n % 11, n % 13)),
+    );
+    for (read, code) in [("b", 0), ("a", 1)] {
+        check(
+            &[&table(&format!(
+                "client op value{long} / 0 w a / 0 w b / 0 r {read}"
+            ))],
+            "h/0 --expect sequential",
+            code,
+            "",
+        );
+    }
     let stale = table(r#"op key value / txn  [["w","x",1]] / txn  [["r","x",null]]"#);
     check(&[&stale], "h/0 --expect serializable", 0, "");
     check(&[&stale], "h/0 --expect strict-serializable", 1, "");
@@ -272,6 +339,27 @@ fn the_files_of_clients_are_one_history() {
         254,
         "name no process",
     );
+    for (read_at, initial, code) in [(20, 0, 0), (5, 0, 1), (20, 7, 2)] {
+        let wrap = |initial, record| format!(r#"{{"initial":{initial},"ops":[{record}]}}"#);
+        check(
+            &[&wrap(0, put.clone()), &wrap(initial, record(1, "get", read_at))],
+            "h",
+            code,
+            "",
+        );
+    }
+    let anonymous = |f, at: u32| format!("type,f,value,time\ninvoke,{f},1,{at}\nok,{f},1,{}\n", at + 1);
+    for (options, code, word) in [
+        ("--merge", 254, "process=@file"),
+        ("--field process=@file", 0, ""),
+    ] {
+        check(
+            &[&anonymous("read", 5), &anonymous("write", 1)],
+            &format!("h {options}"),
+            code,
+            word,
+        );
+    }
     check(&[&get, ""], "h", 254, "h/1:1: the input is empty");
     check(&[&put[..30], &get], "h", 254, "");
     let events = |process, f, field: &str, at: u32| {
@@ -307,13 +395,28 @@ fn tables_are_read_as_spreadsheets_save_them() {
             "All 2 operations",
         );
     }
-    for (cell, mark) in [("7.0", "7"), ("7", "7.0")] {
+    for (cell, mark) in [("7.0", "7"), ("7", "7.0"), ("7.0", "7.*")] {
         check(
             &[&table(&format!(
                 "op value rc / put a 0.0 / put b {cell} / get a 0.0"
             ))],
             &format!("h/0 --mark info:rc={mark}"),
             0,
+            "",
+        );
+    }
+    for (one, other, code) in [
+        ("007", "7", 0),
+        ("1e3", "1000", 0),
+        ("0e1", "0e2", 0),
+        ("7.0", "7", 1),
+    ] {
+        check(
+            &[&table(&format!(
+                "op key value / put {one} a / put {other} b / get {one} a"
+            ))],
+            "h/0",
+            code,
             "",
         );
     }
@@ -333,5 +436,64 @@ fn tables_are_read_as_spreadsheets_save_them() {
             code,
             "",
         );
+    }
+}
+
+#[test]
+fn a_duration_has_the_unit_in_its_name() {
+    for start in [
+        "170000000#.25",
+        "170000000#250",
+        "170000000#250000000",
+        "2026-03-04 00:00:0#.250",
+    ] {
+        for (latency, code) in [(12, 1), (1500, 0)] {
+            let [a, b, c] = ["1", "2", "3"].map(|second| start.replace('#', second));
+            let file = format!(
+                "client,op,value,start,latency_ms\n0,put,a,{a},9\n0,put,b,{b},{latency}\n1,get,a,{c},9\n"
+            );
+            check(&[&file], "h/0 --field duration=latency_ms", code, "");
+        }
+    }
+}
+
+#[test]
+fn the_first_mapping_offers_every_answer() {
+    let many = String::from_iter((1..20).map(|n| format!(" / put {n} OK / get  {n}")));
+    for (file, answers) in [
+        (table("op value http / get  404 / put 1 200 / put 2 / get 1 200"), "mark ok:http=200, mark absent:http=404, mark info:http=null"),
+        (table(&format!("op value got{many} / put 77 ETIMEDOUT / get  19")), "field output=got, mark info:got=ETIMEDOUT"),
+        (table("op value output / send 1 / receive  1"), "mark enqueue:op=send, mark dequeue:op=receive"),
+        (
+            r#"{"threads":[{"calls":[{"m":"offer","x":1,"span":[1,2]}]},{"calls":[{"m":"take","span":[5,6],"r":1}]}]}"#.to_owned(),
+            "records 'threads.*.calls', mark enqueue:m=offer, mark dequeue:m=take, field value=x, field output=r, field start=span.0, field end=span.1, field process=@list",
+        ),
+    ] {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        fs::write(folder.path().join("h"), file).expect("a file");
+        let asked = perjury(folder.path(), "check h --save-mapping m.toml").output();
+        assert!(!asked.expect("it starts").status.success(), "{answers}");
+        answer(&folder.path().join("m.toml"), answers);
+        assert_exit(&mut perjury(folder.path(), "check h --mapping m.toml"), 0, &[]);
+    }
+}
+
+#[test]
+fn a_stored_run_without_its_sessions_is_not_valid() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    fs::write(
+        folder.path().join("h"),
+        "client,op,value,start,end\n0,w,1,1,2\n0,w,2,2,3\n0,r,1,3,4\n",
+    )
+    .expect("a file");
+    for (command, code, word) in [
+        (
+            "check h --expect sequential --store runs",
+            1,
+            "had written 2 before",
+        ),
+        ("check runs/latest", 2, "renumbered"),
+    ] {
+        assert_exit(&mut perjury(folder.path(), command), code, &[word]);
     }
 }

@@ -1,8 +1,7 @@
 //! Reads records whose operations a user's model defines. The names of functions imply nothing here: the model says which
 //! arguments and results there are, and a mark says what a refusal looks like.
 
-mod audit;
-mod record;
+pub(in crate::formats) mod record;
 
 use rustc_hash::FxHashMap;
 
@@ -11,6 +10,7 @@ use super::source::Source;
 use super::survey::{Classifier, Kind};
 use super::times::{end_after, real_end, time};
 use super::{ReadContext, Reader};
+use crate::formats::audit::OwnRules;
 use crate::formats::fields::{Layout, Role, Row};
 use crate::formats::marks::{Meaning, Signal};
 use crate::formats::options::OwnOperation;
@@ -19,7 +19,6 @@ use crate::formats::scan::Datum;
 use crate::formats::values::{Values, elements, quote, spelling, to_text};
 use crate::formats::{FormatError, RawHistory};
 use crate::history::{ACKNOWLEDGED, Function, Key, Outcome, PRECONDITION_FAILED, Value};
-use audit::Audit;
 use record::OwnRecord;
 
 /// A list in such a field has the arguments, even if there is only one.
@@ -46,7 +45,7 @@ struct Pass<'p> {
     contents: Vec<Content>,
     /// The content of each process's open invocation.
     invoked: FxHashMap<String, usize>,
-    audit: Audit,
+    audit: OwnRules,
     /// Whether a run with a model wrote the file, so that every value is a list of arguments.
     has_lists: bool,
     skipped: u64,
@@ -70,7 +69,7 @@ pub(super) fn read(
         values: Values::with_normal_fractions(),
         contents: Vec::new(),
         invoked: FxHashMap::default(),
-        audit: Audit::default(),
+        audit: OwnRules::default(),
         has_lists: false,
         skipped: 0,
     };
@@ -210,9 +209,13 @@ impl Pass<'_> {
         {
             row.put(role, 0, time(record.take(role).unwrap_or(Datum::Nil)));
         }
-        let computed_end = record
-            .take(Role::Duration)
-            .and_then(|duration| end_after(row.get(Role::Start), duration));
+        let computed_end = record.find(Role::Duration).and_then(|(path, _)| {
+            end_after(
+                row.get(Role::Start),
+                record.take_path(path),
+                &paths.all[path].name,
+            )
+        });
         let end = match &computed_end {
             Some(end) => Datum::Text(end.as_bytes()),
             None => real_end(
@@ -296,7 +299,10 @@ impl Pass<'_> {
             }
             _ if named.is_empty() => Value::Nil,
             (_, all)
-                if !has_names && all.len() == named.len() && (is_list || all.len() > 1) && !is_map(whole) =>
+                if !has_names
+                    && all.len() == named.len()
+                    && (is_list || all.len() > 1)
+                    && !whole.is_some_and(|cell| cell.1.is_map()) =>
             {
                 value
             }
@@ -405,8 +411,4 @@ impl Pass<'_> {
             record.split_key(&result)?.1
         }))
     }
-}
-
-fn is_map(cell: Option<Cell>) -> bool {
-    matches!(cell, Some((_, Datum::Nested([b'{', ..], _))))
 }

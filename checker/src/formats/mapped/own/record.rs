@@ -12,7 +12,7 @@ use crate::formats::scan::Datum;
 use crate::formats::values::{Values, elements, quote, spelling};
 use crate::history::{Function, PRECONDITION_FAILED, Value};
 
-pub(super) struct OwnRecord<'r> {
+pub(in crate::formats) struct OwnRecord<'r> {
     pub paths: &'r Paths<'r>,
     pub f: Option<&'r Function>,
     pub operation: Option<&'r OwnOperation>,
@@ -28,7 +28,13 @@ pub(super) struct OwnRecord<'r> {
 }
 
 /// Offers each outcome for the value of a field.
-pub(super) fn or_outcomes(doubt: Doubt, f: &str, can_be_refused: bool, path: &str, value: &str) -> Doubt {
+pub(in crate::formats) fn or_outcomes(
+    doubt: Doubt,
+    f: &str,
+    can_be_refused: bool,
+    path: &str,
+    value: &str,
+) -> Doubt {
     let outcomes = [
         match can_be_refused {
             true => ("the model has to explain this refusal", "refused"),

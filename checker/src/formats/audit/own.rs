@@ -2,24 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::doubt::Doubt;
-use super::super::names;
-use super::super::paths::{Paths, Side};
-use super::record::{OwnRecord, or_outcomes};
+use super::samples::ClassSample;
 use crate::formats::fields::{Hint, Role};
+use crate::formats::mapped::doubt::Doubt;
+use crate::formats::mapped::names;
+use crate::formats::mapped::own::record::{OwnRecord, or_outcomes};
+use crate::formats::mapped::paths::{Paths, Side};
 use crate::formats::marks::{Signal, is_zero};
 use crate::formats::scan::Datum;
-use crate::formats::values::{quote, spelling};
+use crate::formats::values::quote;
 use crate::history::Function;
 
-/// The first values of a field, each with its count and its first line.
-type Samples = BTreeMap<String, (u64, u64)>;
-const MAX_SAMPLES: usize = 8;
-
 #[derive(Default)]
-pub(super) struct Audit {
-    /// By function and kind of event: the number of records, and their unused fields.
-    classes: BTreeMap<(Function, bool), (u64, BTreeMap<usize, Samples>)>,
+pub(in crate::formats) struct OwnRules {
+    /// By function and kind of event.
+    classes: BTreeMap<(Function, bool), ClassSample>,
     unused: BTreeSet<usize>,
     refusable: BTreeSet<Function>,
     /// By function: a field that says that it succeeded, and the first line of a success without one.
@@ -27,7 +24,7 @@ pub(super) struct Audit {
     doubt: Option<Doubt>,
 }
 
-impl Audit {
+impl OwnRules {
     /// Keeps the first question about an outcome, which is unknown until it is settled.
     pub fn ask(&mut self, doubt: Doubt) -> Signal {
         self.doubt.get_or_insert(doubt);
@@ -64,10 +61,10 @@ impl Audit {
             self.require_evidence(record, f);
         }
 
-        let (records, fields) = self.classes.entry((f.clone(), is_invocation)).or_default();
-        *records += 1;
+        let class = self.classes.entry((f.clone(), is_invocation)).or_default();
+        class.successes += 1;
         for ((number, datum), path) in record.rest() {
-            let is_map = matches!(datum, Datum::Nested([b'{', ..], _)) && !path.overflows;
+            let is_map = datum.is_map() && !path.overflows;
             if is_map
                 || datum.is_nil()
                 || record.is_marked_ok(path, datum)
@@ -79,10 +76,7 @@ impl Audit {
             let may_be_key = matches!(Hint::of(&path.name), Hint::Key | Hint::Namespace)
                 || !record.has_key() && path.word.ends_with("id") && Hint::of(&path.name) == Hint::None;
             if may_be_key || !names::is_harmless(&path.name, matches!(datum, Datum::Bool(_))) {
-                let (samples, value) = (fields.entry(number).or_default(), spelling(datum));
-                if samples.len() < MAX_SAMPLES || samples.contains_key(&*value) {
-                    samples.entry(value.into_owned()).or_insert((0, record.line)).0 += 1;
-                }
+                class.add(number, datum, false, record.line);
             }
         }
     }
@@ -92,10 +86,12 @@ impl Audit {
     }
 
     pub fn into_doubt(self, paths: &Paths) -> Option<Doubt> {
-        let all = self
-            .classes
-            .iter()
-            .flat_map(|((f, _), (records, fields))| fields.iter().map(move |field| (f, *records, field)));
+        let all = self.classes.iter().flat_map(|((f, _), class)| {
+            class
+                .fields
+                .iter()
+                .map(move |(path, sample)| (f, class.successes, (path, &sample.values)))
+        });
         let found = all.clone().find_map(|(f, records, (number, samples))| {
             let is_success = |value: &str| {
                 value == "true" || names::signal(Datum::Text(value.as_bytes())) == Some(Signal::Ok)

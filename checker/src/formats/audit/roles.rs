@@ -18,13 +18,12 @@ use std::hash::BuildHasher;
 
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
-use super::roles::{Hint, Layout, Role, may_qualify_key, split_words};
-use super::{Field, Row};
 use crate::formats::FormatError;
 use crate::formats::clock::TimeUnit;
+use crate::formats::fields::{Field, Hint, Layout, Role, Row, may_qualify_key, split_words};
 use crate::formats::mapped::contradicting_mark;
 use crate::formats::scan::{Datum, Scanner};
-use crate::formats::values::{Values, elements, quote, spelling};
+use crate::formats::values::{Values, argument, elements, quote, spelling};
 use crate::history::{Function, Value};
 
 /// How many different values of a field are remembered to find out whether any repeats.
@@ -123,7 +122,7 @@ struct Usage {
 
 /// Facts about the clients' records of a file.
 #[derive(Default)]
-pub(super) struct Audit {
+pub(in crate::formats) struct RoleRules {
     usage: BTreeMap<u32, Usage>,
     records: u64,
     starts: u64,
@@ -143,9 +142,9 @@ pub(in crate::formats) struct Findings {
     pub lost_key: Option<FormatError>,
 }
 
-impl Audit {
+impl RoleRules {
     #[inline]
-    pub(super) fn add(&mut self, fields: &[Field], row: &Row, f: &Function, phase: Phase, line: u64) {
+    pub fn add(&mut self, fields: &[Field], row: &Row, f: &Function, phase: Phase, line: u64) {
         self.records += 1;
         self.starts += u64::from(phase.starts());
         self.keyed += u64::from(!row.get(Role::Key).is_nil());
@@ -203,7 +202,7 @@ impl Audit {
 
     /// # Errors
     /// The unused field that most likely holds something that the verdict depends on.
-    pub(super) fn finish(self, fields: &[Field], layout: Layout) -> Result<Findings, FormatError> {
+    pub fn finish(self, fields: &[Field], layout: Layout) -> Result<Findings, FormatError> {
         let mut usage: Vec<(&str, &Usage)> = Vec::new();
         usage.extend(
             self.usage
@@ -472,15 +471,6 @@ fn has_results(datum: Datum) -> bool {
     elements(&steps.flatten().unwrap_or_default()).iter().any(|step| {
         matches!(elements(step), [Value::Text(f), _, result] if f.starts_with('r') && *result != Value::Nil)
     })
-}
-
-/// Quotes a string for a shell. Unlike `shlex`, this leaves `role=path` unquoted.
-pub(in crate::formats) fn argument(text: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:=@".contains(c);
-    match !text.is_empty() && text.chars().all(is_plain) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
-    }
 }
 
 fn reject(line: u64, name: &str, what: &str, role: Role, more: &str) -> FormatError {

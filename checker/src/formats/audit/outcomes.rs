@@ -3,51 +3,22 @@
 //! Such a field has few different values, and these differ between operations that count as successful. IDs, times and node names do
 //! not look like that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::doubt::Doubt;
-use super::names;
-use super::paths::{Paths, Side};
-use super::plan::{Plan, Use};
-use super::rows::Translation;
-use super::survey::{Class, FEW, Survey};
+use super::samples::{ClassSample, MAX_CODES, Sample};
 use crate::formats::fields::{Hint, Role};
-use crate::formats::marks::{Signal, is_zero};
+use crate::formats::mapped::doubt::Doubt;
+use crate::formats::mapped::names;
+use crate::formats::mapped::paths::{Paths, Side};
+use crate::formats::mapped::plan::{Plan, Use};
+use crate::formats::mapped::rows::Translation;
+use crate::formats::mapped::survey::{Class, FEW, Survey};
+use crate::formats::marks::Signal;
 use crate::formats::scan::Datum;
 use crate::formats::values::{quote, spelling};
 use crate::history::{Function, History, Value};
 
-/// A field with more values is no status code.
-const MAX_CODES: usize = 12;
-
-/// The data of one field in the successful records of one class.
-#[derive(Default)]
-struct Sample {
-    /// The first few values, each with its count and its first line.
-    values: BTreeMap<String, (u64, u64)>,
-    present: u64,
-    /// The records in which a mark explains the field.
-    marked: u64,
-    numbers: u64,
-    /// Single words with a digit, such as `n1` or `0.25`.
-    identifiers: u64,
-    /// The first text that mentions a failure, with its line.
-    failure: Option<(String, u64)>,
-    /// The first value in an unsuccessful record that may say more about it, with its line.
-    in_failure: Option<(String, u64)>,
-    /// The first few values in reads that returned a value.
-    beside_result: BTreeSet<String>,
-}
-
-#[derive(Default)]
-struct ClassSample {
-    successes: u64,
-    line: u64,
-    has_empty_read: bool,
-    fields: BTreeMap<usize, Sample>,
-}
-
-pub(super) struct UnusedFields<'s> {
+pub(in crate::formats) struct OutcomeRules<'s> {
     survey: &'s Survey,
     plans: &'s [Plan],
     classes: Vec<ClassSample>,
@@ -55,9 +26,9 @@ pub(super) struct UnusedFields<'s> {
     results: BTreeSet<(usize, usize)>,
 }
 
-impl<'s> UnusedFields<'s> {
+impl<'s> OutcomeRules<'s> {
     pub fn new(survey: &'s Survey, plans: &'s [Plan]) -> Self {
-        UnusedFields {
+        OutcomeRules {
             survey,
             plans,
             results: BTreeSet::new(),
@@ -102,31 +73,7 @@ impl<'s> UnusedFields<'s> {
             .iter()
             .filter(|cell| !record.evidence.marked.contains(&cell.0))
         {
-            let (sample, text) = (class.fields.entry(path).or_default(), spelling(datum));
-            let is_number = text.parse::<i64>().is_ok();
-            let is_identifier =
-                !is_number && text.contains(|c: char| c.is_ascii_digit()) && !text.contains(' ');
-            if reads && !record.is_empty_read && sample.beside_result.len() <= MAX_CODES {
-                sample.beside_result.insert(text.to_string());
-            }
-            sample.present += 1;
-            sample.numbers += u64::from(is_number);
-            sample.identifiers += u64::from(is_identifier);
-            if let Some((count, _)) = sample.values.get_mut(&*text) {
-                *count += 1;
-                continue;
-            }
-            if !is_number
-                && !is_identifier
-                && !is_zero(datum)
-                && sample.failure.is_none()
-                && names::suggests_failure(&text)
-            {
-                sample.failure = Some((text.to_string(), line));
-            }
-            if sample.values.len() <= MAX_CODES {
-                sample.values.insert(text.into_owned(), (1, line));
-            }
+            class.add(path, datum, reads && !record.is_empty_read, line);
         }
     }
 
