@@ -30,12 +30,14 @@ pub(super) fn find_alternative(history: &History) -> Option<ModelName> {
     let other = [ModelName::FifoQueue, ModelName::MultiRegister]
         .into_iter()
         .find(|other| is_other_spelling(history, *other))?;
-    // Maps that always have the same names behave as one value.
-    let mut shapes = history
-        .operations
-        .iter()
-        .filter_map(data_of)
-        .map(|data| Some(Vec::from_iter(as_map(data)?.into_keys())));
+    // Maps that always have the same names behave as one value, except for one that shows the initial state.
+    let is_set = |value: &&Value| !matches!(value, Value::Nil | Value::Int(0));
+    let shape = |data| {
+        as_map(data)
+            .filter(|map| map.values().any(is_set))
+            .map(|map| Vec::from_iter(map.into_keys()))
+    };
+    let mut shapes = history.operations.iter().filter_map(data_of).map(shape);
     let first = shapes.next();
     (other == ModelName::FifoQueue || shapes.any(|names| Some(names) != first)).then_some(other)
 }
@@ -47,7 +49,7 @@ pub(super) fn reads_entries(history: &History) -> bool {
         .iter()
         .filter_map(|one| Some((one.f == Function::Write, data_of(one)?)));
     data.clone()
-        .all(|(writes, data)| writes == as_map(data).is_some())
+        .all(|(writes, data)| writes == as_map(data).is_some_and(|map| !map.is_empty()))
         && data.clone().any(|(writes, _)| writes)
         && data.any(|(writes, _)| !writes)
 }
@@ -65,8 +67,7 @@ fn data_of(operation: &Operation) -> Option<&Value> {
 /// The registers that an operation wrote or read.
 fn map_of(operation: &Operation) -> Option<BTreeMap<&Value, &Value>> {
     match (&operation.f, data_of(operation)) {
-        (Function::Read, None) => Some(BTreeMap::new()),
-        (Function::Delete, _) => (operation.argument == Value::Nil).then(BTreeMap::new),
+        (Function::Read | Function::Delete, None) => Some(BTreeMap::new()),
         (_, data) => as_map(data?).or_else(|| {
             // A list of values answers a list of names.
             let (names, values) = (elements_of(&operation.argument), elements_of(data?));
@@ -155,9 +156,14 @@ fn translate_maps(history: &History, question: &Question, copy: &mut Reading) ->
             return Err(Unrecognised(why.to_owned()));
         }
         let f = Value::from(if one.f == Function::Read { "read" } else { "write" });
+        // The model has one set of registers for all keys.
+        let qualify = |name: &Value| match &one.key {
+            Some(key) => vec![Value::from(&**key), name.clone()].into(),
+            None => name.clone(),
+        };
         let steps = map
             .into_iter()
-            .map(|(name, value)| vec![f.clone(), name.clone(), value.clone()].into());
+            .map(|(name, value)| vec![f.clone(), qualify(name), value.clone()].into());
         let steps = Value::List(steps.collect());
         (txn.f, txn.argument, txn.completion.value) = (Function::Txn, steps.clone(), steps);
     }
@@ -165,21 +171,25 @@ fn translate_maps(history: &History, question: &Question, copy: &mut Reading) ->
     Ok(())
 }
 
-/// A read's argument is a name, or a list or map of names. Without one, it asks for all registers.
-fn is_requested(read: &Operation, name: &Value) -> bool {
+/// The argument of a read or a delete is a name, or a list or map of names. Without one, it means all registers.
+fn is_requested(operation: &Operation, name: &Value) -> bool {
     // JSON has only strings as the names of a map.
     let is_same = |one: &Value| {
         one == name
             || matches!((one, name), (Value::Int(number), Value::Text(text)) if text.parse() == Ok(*number))
     };
-    match &read.argument {
-        all if *all == Value::Nil || *all == read.completion.value => true,
+    match &operation.argument {
+        all if *all == Value::Nil || operation.f == Function::Read && *all == operation.completion.value => {
+            true
+        }
         Value::List(names) => {
             names.is_empty()
                 || names
                     .iter()
                     .any(|one| is_same(elements_of(one).first().unwrap_or(one)))
         }
-        one => is_same(one),
+        // A recorder fills in a zero value, or repeats the result.
+        Value::Int(_) | Value::Bool(_) if operation.f == Function::Delete => true,
+        one => *one == Value::from("") || is_same(one),
     }
 }

@@ -290,7 +290,7 @@ const ABOUT_HOLDERS: &str = "two processes held a lock at once with the same arg
 /// Makes a finding unknown if it rests on the guess that arguments name holders.
 pub fn doubt_holders(found: Classified, history: &History, options: &Options) -> Classified {
     let doubt = match found.verdict {
-        _ if !names_holders(history) => return found,
+        _ if history.operations.iter().all(|one| one.argument == Value::Nil) => return found,
         Verdict::Invalid if may_name_locks(history, options) => ABOUT_LOCK_NAMES,
         Verdict::Valid if has_two_processes_as_holders(history, &options.budget) => ABOUT_HOLDERS,
         _ => return found,

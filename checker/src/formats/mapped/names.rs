@@ -178,11 +178,18 @@ pub(super) fn suggests_outage(text: &str) -> bool {
     has_word(text, WORDS)
 }
 
-/// The unit of time in a name such as `start_ms`.
-pub(super) fn unit(name: &str) -> Option<usize> {
-    ["ms millis", "us micros", "ns nano nanos"]
-        .iter()
-        .position(|words| has_word(name, words))
+/// The unit of time in a name such as `start_ms`, in nanoseconds.
+pub(super) fn unit(name: &str) -> Option<f64> {
+    let units = [
+        ("ms milli millis", 1e6),
+        ("us micro micros", 1e3),
+        ("ns nano nanos", 1.0),
+        ("sec secs seconds", 1e9),
+    ];
+    let named = units.into_iter().find(|(words, _)| has_word(name, words));
+    named
+        .map(|(_, unit)| unit)
+        .or(name.ends_with("_s").then_some(1e9))
 }
 
 /// Whether a name suggests a status code.

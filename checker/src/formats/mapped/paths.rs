@@ -45,6 +45,8 @@ pub(in crate::formats) struct Path {
     /// The last name, as in the file and normalized.
     pub name: String,
     pub word: String,
+    /// The unit of time that its name has, in nanoseconds.
+    pub unit: Option<f64>,
     pub parent: usize,
     pub depth: usize,
     pub side: Side,
@@ -233,6 +235,7 @@ impl<'o> Paths<'o> {
                 .role_of(&text)
                 .or(above.given.filter(|role| *role == Role::Ignored)),
             function: known_function(&name),
+            unit: names::unit(&name),
             marks: Vec::from_iter(
                 (0..options.marks.len()).filter(|at| same_name(&options.marks[*at].path, &text)),
             ),

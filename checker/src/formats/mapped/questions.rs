@@ -224,7 +224,9 @@ fn unexplained(
 
 impl Field {
     fn add(&mut self, topic: Topic, datum: Datum, line: u64) {
-        let text = if datum.is_nested() {
+        // In a table, `(nil)` is read as a list.
+        let is_word = matches!(datum, Datum::Text(word) | Datum::Nested(word @ [b'(', ..], _) if !word.iter().any(u8::is_ascii_digit));
+        let text = if datum.is_nested() && !is_word {
             "…".into()
         } else {
             spelling(datum)
@@ -241,7 +243,6 @@ impl Field {
             });
             self.width = self.width.max(width);
         }
-        let is_word = matches!(datum, Datum::Text(word) if !word.iter().any(u8::is_ascii_digit));
         // Ordinary words may be data, so they leave room for the others.
         if is_word && self.special.len() < MAX_CODES / 2 || may_be_empty(datum) {
             self.special.add(&text, line);

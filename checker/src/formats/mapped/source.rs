@@ -3,7 +3,7 @@
 use super::doubt::Doubt;
 use super::names::{has_word, normalize, suggests_role};
 use super::paths::{Cell, Paths, ROOT, for_each_entry, join};
-use crate::formats::fields::Role;
+use crate::formats::fields::{Hint, Role};
 use crate::formats::maps::{Syntax, count_lines, for_each_map, syntax_error};
 use crate::formats::marks::is_zero;
 use crate::formats::options::same_name;
@@ -119,6 +119,12 @@ impl<'t> Source<'t> {
                     format!("the list {} is not used, but may hold operations", quote(&list)),
                 );
                 source.doubts.push(doubt.or("it does", both).or_ignore(&path));
+            } else if parts.count() > 1 && Hint::of(&path) == Hint::Key {
+                let problem = format!(
+                    "the field {} is not used, but may give each file a key of its own",
+                    quote(&path)
+                );
+                source.doubts.push(Doubt::new(1, problem).or_ignore(&path));
             } else if has_word(&path, RELEVANT) && !has_word(&path, "cluster leader members nodes") {
                 let problem = format!(
                     "the field {} is not used, but may describe initial values or missing operations",
@@ -126,7 +132,7 @@ impl<'t> Source<'t> {
                 );
                 source.doubts.push(Doubt::new(1, problem).or_ignore(&path));
             }
-            if source.parts.count() < 2 || !source.unused.contains(&path) {
+            if parts.count() < 2 || !source.unused.contains(&path) {
                 source.unused.push(path);
             }
         }

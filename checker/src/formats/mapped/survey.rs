@@ -208,7 +208,6 @@ impl Classifier {
         let candidates = cells.iter().filter(may_name).filter_map(|&(number, datum)| {
             let path = &paths.all[number];
             let holds_name = path.has_role(Role::Function) && Some(number) != self.type_path;
-
             let (f, rank) = match datum {
                 Datum::Text(name) | Datum::Escaped(name) if holds_name => {
                     let (f, is_known) = self.functions.get(name).cloned().unwrap_or_else(|| {

@@ -3,7 +3,6 @@
 use rustc_hash::FxHashMap;
 
 use super::doubt::Doubt;
-use super::names;
 use super::outcome::Record;
 use super::paths::{Cell, Paths, datum_at};
 use super::plan::{Plan, Use};
@@ -24,12 +23,16 @@ impl<'r> Record<'r> {
 
     /// The end of an operation that has a duration.
     pub fn computed_end(&self) -> Option<String> {
-        let path = self.plan.paths_of(Role::Duration).next()?;
+        self.plan.paths_of(Role::Duration).next()?;
+        let roles = [Role::Start, Role::Duration];
         end_after(
-            self.first(Role::Start),
-            self.first(Role::Duration),
-            &self.paths.all[path].name,
+            roles.map(|role| self.first(role)),
+            roles.map(|role| self.unit(role)),
         )
+    }
+
+    fn unit(&self, role: Role) -> Option<f64> {
+        self.paths.all[self.plan.paths_of(role).next()?].unit
     }
 
     /// The end, unless it stands for an operation that never returned.
@@ -40,13 +43,11 @@ impl<'r> Record<'r> {
     /// # Errors
     /// If the fields are named like `start_ms` and `end_ns`.
     pub fn require_one_unit(&self) -> Result<(), FormatError> {
-        let unit = |role| names::unit(&self.paths.all[self.plan.paths_of(role).next()?].name);
-        let units = Vec::from_iter(
-            [Role::Start, Role::End, Role::Duration]
-                .into_iter()
-                .filter_map(unit),
-        );
-        match units.iter().all(|unit| *unit == units[0]) {
+        match self
+            .unit(Role::Start)
+            .zip(self.unit(Role::End))
+            .is_none_or(|(start, end)| start == end)
+        {
             true => Ok(()),
             false => Err(FormatError::new(
                 self.line,
@@ -57,10 +58,9 @@ impl<'r> Record<'r> {
     }
 }
 
-/// The end, if the start is a date or a time since 1970, and the name of the duration gives another unit.
-fn end_across_units(start: &str, duration: &str, name: &str) -> Option<String> {
+/// The end, if the start shows that it has another unit than the duration.
+fn end_across_units(start: &str, start_ns: Option<f64>, duration: &str, unit_ns: f64) -> Option<String> {
     const SECONDS_SINCE_1970: std::ops::Range<f64> = 1.4e9..2.2e9;
-    let unit_ns = [1e6, 1e3, 1.0][names::unit(name)?];
     // Both may have been rounded down, and an end that is too early could cause a false positive.
     let precision = |text: &str| {
         let fraction = text.split_once('.').unwrap_or_default().1;
@@ -75,25 +75,27 @@ fn end_across_units(start: &str, duration: &str, name: &str) -> Option<String> {
                 .to_string(),
         );
     };
-    let start_ns = [1e9, 1e6, 1e3, 1.0]
+    let since_1970 = [1e9, 1e6, 1e3, 1.0]
         .into_iter()
-        .find(|unit| SECONDS_SINCE_1970.contains(&(number * unit / 1e9)))?;
-    // A monotonic clock in micro- or nanoseconds soon reaches such whole numbers too.
-    let is_clear = start_ns < unit_ns || start_ns > unit_ns && (start.contains('.') || unit_ns == 1e6);
+        .find(|unit| SECONDS_SINCE_1970.contains(&(number * unit / 1e9)));
+    // A monotonic clock in the unit of the duration reaches the smaller of these numbers too.
+    let is_clear = |unit: &f64| *unit < unit_ns || unit_ns == 1e6 && start.contains('.');
+    let start_ns = start_ns.or(since_1970.filter(is_clear))?;
     let length = duration_ns / start_ns + precision(start);
-    is_clear.then(|| match start.parse::<u64>() {
-        Ok(start) => start.saturating_add(length as u64).to_string(),
+    (start_ns != unit_ns).then(|| match start.parse::<u64>() {
+        Ok(start) => start.saturating_add(length.ceil() as u64).to_string(),
         Err(_) => (number + length).to_string(),
     })
 }
 
-/// `name` is that of the duration's field.
-pub(super) fn end_after(start: Datum, duration: Datum, name: &str) -> Option<String> {
-    let duration = Some(duration).filter(|duration| !duration.is_nil())?;
-    if let Some(end) = end_across_units(&spelling(start), &spelling(duration), name) {
+/// Adds a start and a duration, with the units in their names.
+pub(super) fn end_after(parts: [Datum; 2], units: [Option<f64>; 2]) -> Option<String> {
+    let [start, duration] = Some(parts).filter(|[_, duration]| !duration.is_nil())?;
+    if let Some(end) =
+        units[1].and_then(|unit| end_across_units(&spelling(start), units[0], &spelling(duration), unit))
+    {
         return Some(end);
     }
-    let parts = [start, duration];
     Some(
         match (
             parts.map(whole_number),

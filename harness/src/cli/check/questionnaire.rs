@@ -14,7 +14,8 @@ Remove the # before each answer that applies, and replace its word in capitals:
             info     it may have had an effect; its result is not checked
             invoke   this record is an invocation, and the others are completions
             skip     this record is no operation, and is not checked
-A duration is in the unit of the start. If a request can stay unanswered in a file of events, its ID is the process.
+A duration is in the unit of the start, unless both show theirs, as start_s and latency_ms do.
+If a request can stay unanswered in a file of events, its ID is the process.
 A function in front limits a role or an outcome, as in read.output or dequeue.absent.
 A condition, a capacity or a result that no built-in model has needs your own model: see docs/reference/models.md.
 ";

@@ -102,6 +102,21 @@ fn an_accusation_that_rests_on_a_guess_is_a_question() {
         ("push 1 / push 2 / pop  1", "--model stack", 1, ""),
         ("push 1 / push 2 / pop  2", "--model fifo-queue", 1, ""),
         ("push 1 / pop  1 / pop  1", "", 1, ""),
+        (r#"put {"x":1} / delete  1 / get  {"x":1}"#, SEVERAL, 1, ""),
+        ("put [] / append 1 / append 2 / get  [2]", "", 1, ""),
+        (r#"get  {"x":null} / put {"x":1}"#, "", 2, "multi-register"),
+        (
+            r#"put {"x":1} / put {"y":2} / delete ["x"] / get  {"y":2}"#,
+            SEVERAL,
+            0,
+            "",
+        ),
+        (
+            r#"put {"x":1} / put {"y":2} / delete ["y"] / get  {"y":2}"#,
+            SEVERAL,
+            1,
+            "",
+        ),
         (r#"put {"x":1} / get  {"x":1,"y":0}"#, "", 2, "--initial 0"),
         (r#"put {"x":1} / get x 1"#, "", 2, "as a map"),
         (
@@ -216,6 +231,10 @@ fn a_field_is_not_explained_by_its_name_alone() {
         );
         check(&[&table(&rows)], "h/0", code, "quorum");
     }
+    for (read, code) in [(1, 0), (2, 1)] {
+        let rows = format!(r#"op key value / put u {{"a":1}} / put v {{"a":2}} / get u {{"a":{read}}}"#);
+        check(&[&table(&rows)], "h/0 --model multi-register", code, "");
+    }
     for (requested, code) in [
         ("nil", 1),
         ("[:x :y]", 1),
@@ -275,7 +294,11 @@ fn expect_selects_the_consistency_model() {
     }
     for (rows, code) in [
         ("0 acquire a / 1 acquire a / 0 release a / 1 release a", 2),
-        ("0 acquire a / 1 acquire b / 0 release a / 1 release b", 2),
+        (
+            "0 acquire a / 1 acquire b / 0 release a / 1 release b / 1 acquire a / 1 release a",
+            2,
+        ),
+        ("0 acquire a / 1 acquire a", 2),
         ("0 acquire / 1 acquire / 0 release / 1 release", 1),
         ("0 acquire / 0 release / 1 acquire / 1 release", 0),
     ] {
@@ -287,7 +310,7 @@ fn expect_selects_the_consistency_model() {
         );
     }
     let long = String::from_iter(
-        (0..300).map(|n| format!(" / {} w {n} / {} r {n} / {} delete", n % 7, n % 11, n % 13)),
+        (1..300).map(|n| format!(" / {} w {n} / {} r {n} / {} delete", n % 7, n % 11, n % 13)),
     );
     for (read, code) in [("b", 0), ("a", 1)] {
         check(
@@ -348,6 +371,13 @@ fn the_files_of_clients_are_one_history() {
             "",
         );
     }
+    let keyed = |key, record: &str| format!(r#"{{"key":"{key}","ops":[{record}]}}"#);
+    check(
+        &[&keyed("x", &put), &keyed("y", &record(1, "get", 20))],
+        "h",
+        2,
+        "key",
+    );
     let anonymous = |f, at: u32| format!("type,f,value,time\ninvoke,{f},1,{at}\nok,{f},1,{}\n", at + 1);
     for (options, code, word) in [
         ("--merge", 254, "process=@file"),
@@ -441,18 +471,27 @@ fn tables_are_read_as_spreadsheets_save_them() {
 
 #[test]
 fn a_duration_has_the_unit_in_its_name() {
-    for start in [
-        "170000000#.25",
-        "170000000#250",
-        "170000000#250000000",
-        "2026-03-04 00:00:0#.250",
+    for (name, start) in [
+        ("at", "170000000#.25"),
+        ("at", "170000000#250"),
+        ("at", "170000000#250000000"),
+        ("at", "2026-03-04 00:00:0#.250"),
+        ("at", "170000#250"),
+        ("at_ms", "170000#250.5"),
+        ("at_s", "#.25"),
+        ("at_us", "#250000"),
     ] {
         for (latency, code) in [(12, 1), (1500, 0)] {
             let [a, b, c] = ["1", "2", "3"].map(|second| start.replace('#', second));
             let file = format!(
-                "client,op,value,start,latency_ms\n0,put,a,{a},9\n0,put,b,{b},{latency}\n1,get,a,{c},9\n"
+                "client,op,value,{name},latency_ms\n0,put,a,{a},9\n0,put,b,{b},{latency}\n1,get,a,{c},9\n"
             );
-            check(&[&file], "h/0 --field duration=latency_ms", code, "");
+            check(
+                &[&file],
+                &format!("h/0 --field start={name} --field duration=latency_ms"),
+                code,
+                "",
+            );
         }
     }
 }
@@ -462,7 +501,7 @@ fn the_first_mapping_offers_every_answer() {
     let many = String::from_iter((1..20).map(|n| format!(" / put {n} OK / get  {n}")));
     for (file, answers) in [
         (table("op value http / get  404 / put 1 200 / put 2 / get 1 200"), "mark ok:http=200, mark absent:http=404, mark info:http=null"),
-        (table(&format!("op value got{many} / put 77 ETIMEDOUT / get  19")), "field output=got, mark info:got=ETIMEDOUT"),
+        (table(&format!("op value got{many} / put 77 ETIMEDOUT / delete  OK / get  (nil)")), "field output=got, mark info:got=ETIMEDOUT, mark 'absent:got=(nil)'"),
         (table("op value output / send 1 / receive  1"), "mark enqueue:op=send, mark dequeue:op=receive"),
         (
             r#"{"threads":[{"calls":[{"m":"offer","x":1,"span":[1,2]}]},{"calls":[{"m":"take","span":[5,6],"r":1}]}]}"#.to_owned(),

@@ -203,19 +203,16 @@ impl Pass<'_> {
             record.take_path(path);
         }
         record.take_key(&mut row);
+        let units = [Role::Start, Role::Duration].map(|role| paths.all[record.find(role)?.0].unit);
         for role in [Role::Node, Role::Index, Role::Time, Role::Start]
             .into_iter()
             .filter(|role| layout.has(*role))
         {
             row.put(role, 0, time(record.take(role).unwrap_or(Datum::Nil)));
         }
-        let computed_end = record.find(Role::Duration).and_then(|(path, _)| {
-            end_after(
-                row.get(Role::Start),
-                record.take_path(path),
-                &paths.all[path].name,
-            )
-        });
+        let computed_end = record
+            .take(Role::Duration)
+            .and_then(|duration| end_after([row.get(Role::Start), duration], units));
         let end = match &computed_end {
             Some(end) => Datum::Text(end.as_bytes()),
             None => real_end(
