@@ -9,6 +9,11 @@
 #[path = "../tests/suite/support/stores.rs"]
 mod stores;
 
+#[path = "../tests/suite/messaging/checks.rs"]
+mod checks;
+#[path = "../tests/suite/messaging/systems.rs"]
+mod systems;
+
 use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
@@ -16,8 +21,9 @@ use perjury_checker::budget::Budget;
 use perjury_checker::formats::FileFormat;
 use perjury_checker::generate::{Generator, Load, Recipe};
 use perjury_checker::models::ModelOptions;
-use perjury_checker::transactions::{IsolationLevel, Transactions, analyse_for};
+use perjury_checker::transactions::{Bank, IsolationLevel, Transactions, analyse_for};
 use perjury_checker::{Finding, History, HistoryBuilder, Operation, Options, Outcome, Value, Verdict};
+use systems::{Bugs, Kind};
 
 /// How many operations old a stale result is.
 const LAG: usize = 50;
@@ -26,6 +32,8 @@ const LAG: usize = 50;
 enum Family {
     Object(Load),
     Transactions { lists: bool },
+    Messaging(&'static str, Kind, checks::Check),
+    Bank,
 }
 
 fn cpu() -> Duration {
@@ -60,17 +68,53 @@ fn growing(update: &str, size: i64) -> History {
     history.finish()
 }
 
+fn simulate(kind: Kind, operations: usize, bugs: Bugs) -> History {
+    // A dequeue that times out may take a message, which makes the verdict unknown.
+    let timeouts = if kind == Kind::Queue { 0.0 } else { 0.03 };
+    systems::Load {
+        kind,
+        operations,
+        clients: 10,
+        keys: 3,
+        timeouts,
+        retries: false,
+        bugs,
+    }
+    .history(1)
+}
+
+/// Transfers between two accounts, each followed by a read.
+fn bank(size: i64) -> History {
+    let mut history = HistoryBuilder::default();
+    for moved in 1..=size / 2 {
+        for (f, value) in [("transfer", vec![0, 1, 1]), ("read", vec![size - moved, moved])] {
+            let value = Value::List(value.into_iter().map(Value::Int).collect());
+            history
+                .invoke(0, 0, f, "x", value.clone())
+                .expect("the client is idle");
+            history
+                .complete(0, 0, Outcome::Ok, value)
+                .expect("the client is busy");
+        }
+    }
+    history.finish()
+}
+
 impl Family {
     fn name(self) -> &'static str {
         match self {
             Family::Object(load) => load.model().name(),
             Family::Transactions { lists: true } => "list-append",
             Family::Transactions { lists: false } => "rw-register",
+            Family::Messaging(name, ..) => name,
+            Family::Bank => "bank",
         }
     }
 
     fn generate(self, operations: u64) -> History {
         match self {
+            Family::Messaging(_, kind, _) => simulate(kind, operations as usize, Bugs::None),
+            Family::Bank => bank(operations as i64),
             Family::Object(Load::AppendList) => growing("append", operations as i64),
             Family::Object(Load::Set | Load::LinearizableSet) => growing("add", operations as i64),
             Family::Object(load) => {
@@ -106,6 +150,7 @@ impl Family {
             Family::Object(Mutex | FencedLock | Lease) => (result.outcome == Outcome::Fail
                 && last.f.name() == "acquire")
                 .then(|| (result.outcome, result.value) = (Outcome::Ok, last.argument.clone())),
+            Family::Bank => (last.f.name() == "read").then(|| result.value = vec![Value::Int(1); 2].into()),
             _ if result.outcome != Outcome::Ok => None,
             _ => {
                 let old = earlier.iter_mut().rev().skip(LAG).take(LAG).find(|old| {
@@ -124,9 +169,15 @@ impl Family {
 
     /// The history with a violation after each of these percentages of its operations.
     fn twin(self, valid: &History, percentages: &[usize]) -> History {
-        let mut twin = valid.clone();
-        let size = twin.operations.len();
+        let size = valid.operations.len();
         let starts = Vec::from_iter(percentages.iter().map(|percent| size * percent / 100));
+        if let Family::Messaging(_, kind, _) = self {
+            return match starts[..] {
+                [start] => simulate(kind, size, Bugs::PlantedAfter(start)),
+                _ => simulate(kind, size, Bugs::Random(starts.len() as f64 / size as f64)),
+            };
+        }
+        let mut twin = valid.clone();
         if let Family::Object(Load::AppendList | Load::Set | Load::LinearizableSet) = self {
             let is_kept =
                 |element: &&Value| !matches!(element, Value::Int(n) if starts.contains(&(*n as usize)));
@@ -144,17 +195,20 @@ impl Family {
     }
 
     fn check(self, history: &History, levels: bool, budget: Budget) -> Finding {
-        if let Family::Object(load) = self {
-            let options = Options {
-                budget,
-                levels,
-                ..Options::default()
-            };
-            return load.model().check(history, &ModelOptions::default(), &options);
+        let options = Options {
+            budget,
+            levels,
+            ..Options::default()
+        };
+        match self {
+            Family::Object(load) => return load.model().check(history, &ModelOptions::default(), &options),
+            Family::Messaging(.., check) => return check(history, &options),
+            Family::Bank => return Bank::default().check_within(history, &options.budget),
+            Family::Transactions { .. } => {}
         }
         let transactions = Transactions::of(history).expect("these are transactions");
         let level = IsolationLevel::STRICT_SERIALIZABLE;
-        let analysis = analyse_for(&transactions, level, &budget);
+        let analysis = analyse_for(&transactions, level, &options.budget);
         if levels {
             analysis.finding_at(level)
         } else {
@@ -194,6 +248,12 @@ fn main() {
     let wanted = Vec::from_iter(std::env::args().skip(1).filter(|name| !name.starts_with("--")));
     let is_wanted = |family: &Family| wanted.is_empty() || wanted.iter().any(|name| family.name() == name);
     let transactions = [true, false].map(|lists| Family::Transactions { lists });
+    let messaging = checks::CHECKS
+        .map(|(name, kind, check)| Family::Messaging(name, kind, check))
+        .into_iter()
+        .filter(|family| {
+            ["logs", "consumers", "watch", "total-queue", "fencing", "set-full"].contains(&family.name())
+        });
     let largest = setting("PERJURY_LARGEST", 1_000_000);
     let spread = Vec::from_iter(1..100);
     println!("| model | operations | valid, CPU ms | early | late | spread | late, with levels |");
@@ -202,6 +262,8 @@ fn main() {
         .map(Family::Object)
         .into_iter()
         .chain(transactions)
+        .chain(messaging)
+        .chain([Family::Bank])
         .filter(is_wanted)
     {
         for size in [largest / 10, largest] {

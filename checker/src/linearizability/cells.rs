@@ -22,7 +22,7 @@ pub(crate) enum CellEffect {
     Cas(u32, u32),
     Differs(u32),
     Contradiction,
-    /// Appends a piece. Pieces are interned separately from values.
+    /// Appends a piece, which is numbered as an element of lists.
     Append(u32),
 }
 
@@ -69,6 +69,7 @@ pub(crate) struct CellSpec {
     pub(crate) acts: Vec<CellEffect>,
     pub(crate) initial: u32,
     pub(crate) values: ValueTable,
+    /// By element; nil for those that are never appended.
     pub(crate) pieces: Vec<Value>,
 }
 
@@ -95,7 +96,7 @@ impl CellSpec {
             values,
             pieces: Vec::new(),
         };
-        let mut appended: FxHashMap<Value, u32> = FxHashMap::default();
+
         let mut ops = Vec::with_capacity(operations.size_hint().0);
         for operation in operations {
             let required = operation.completion.outcome != Outcome::Info;
@@ -122,18 +123,20 @@ impl CellSpec {
                 ),
                 CellAction::Differs(value) => CellEffect::Differs(spec.values.intern_value(&value)),
                 CellAction::Contradiction(_) => CellEffect::Contradiction,
-                CellAction::Append(value) => {
-                    CellEffect::Append(*appended.entry(value).or_insert_with_key(|value| {
-                        spec.pieces.push(value.clone());
-                        spec.pieces.len() as u32 - 1
-                    }))
-                }
+                CellAction::Append(value) => CellEffect::Append(spec.intern_piece(value)),
             };
             let class = spec.acts.len() as u32;
             spec.acts.push(act);
             ops.push(op(operation, class, required));
         }
         Ok((ops, spec))
+    }
+
+    fn intern_piece(&mut self, piece: Value) -> u32 {
+        let element = self.values.intern_element(&piece);
+        self.pieces.resize(self.values.count_elements(), Value::Nil);
+        self.pieces[element as usize] = piece;
+        element
     }
 
     /// A fast path for reads, writes and compare-and-sets of integers, which avoids cloning values.
@@ -489,7 +492,15 @@ impl ValueTable {
     }
 
     fn child(&mut self, parent: u32, edge: u32, kind: Node) -> u32 {
-        *self.children.entry((parent, edge)).or_insert_with(|| {
+        // Most children follow their parent, which saves a long list from the hash table.
+        let new = self.nodes.len() as u32;
+        let child = match self.paths.get(parent as usize + 1) {
+            Some(next) if (next.before, next.element) != (parent, edge) => {
+                *self.children.entry((parent, edge)).or_insert(new)
+            }
+            _ => parent + 1,
+        };
+        if child == new {
             self.nodes.push(kind);
             let length = self.paths[parent as usize].length + 1;
             self.paths.push(AppendPath {
@@ -497,8 +508,8 @@ impl ValueTable {
                 element: edge,
                 length,
             });
-            self.nodes.len() as u32 - 1
-        })
+        }
+        child
     }
 
     /// The values from which appends can lead to one of `observed`, and one other value of each type.
@@ -519,9 +530,18 @@ impl ValueTable {
         (self.grows && self.nodes[value as usize] == Node::List).then(|| self.paths[value as usize])
     }
 
-    /// The number of a list element, if any list contains it.
-    pub(crate) fn element_number(&self, value: &Value) -> Option<u32> {
-        self.elements.get(value).copied()
+    /// For each element, whether any list contains it.
+    pub(crate) fn listed_elements(&self) -> Vec<bool> {
+        let mut is_listed = vec![false; self.elements.len()];
+        for (path, _) in self
+            .paths
+            .iter()
+            .zip(&self.nodes)
+            .filter(|(path, node)| **node == Node::List && path.element != ROOT.element)
+        {
+            is_listed[path.element as usize] = true;
+        }
+        is_listed
     }
 
     /// The number of distinct list elements.
@@ -529,15 +549,13 @@ impl ValueTable {
         self.elements.len()
     }
 
+    fn intern_element(&mut self, element: &Value) -> u32 {
+        let new = self.elements.len() as u32;
+        *self.elements.entry(element.clone()).or_insert(new)
+    }
+
     fn push(&mut self, list: u32, element: &Value) -> u32 {
-        let edge = match self.elements.get(element) {
-            Some(&edge) => edge,
-            None => {
-                let edge = self.elements.len() as u32;
-                self.elements.insert(element.clone(), edge);
-                edge
-            }
-        };
+        let edge = self.intern_element(element);
         self.child(list, edge, Node::List)
     }
 

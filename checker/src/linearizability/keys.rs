@@ -1,6 +1,7 @@
 //! Drives a check: decides each key, then builds counterexamples for the first few invalid keys.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use super::cells::CellSpec;
@@ -12,7 +13,7 @@ use super::merge::{KeyResult, MergedResults};
 use super::methods::one_pass::{self, OnePassVerdict};
 use super::options::{Method, Options};
 use super::partition::{map_in_parallel, partition_by_key};
-use super::problem::{IllegalityEvidence, LONG_KEY, MethodResult, NumberedModel, Op};
+use super::problem::{IllegalityEvidence, LONG_KEY, MethodResult, NumberedModel, Op, constraint};
 use super::verification::verify_key;
 use crate::anomaly::{AnomalyKind, Classified};
 use crate::history::{History, Key, Operation};
@@ -98,12 +99,15 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
     }
 }
 
+#[derive(Default)]
 struct KeyHistory<'h> {
     key: Option<&'h Key>,
     /// Its operations, in the order of invocation; if a pass over the history has already decided it, only those
     /// that explain the verdict.
     operations: Vec<&'h Operation>,
     known: Option<DecidedKey>,
+    /// A long list as its check compiled it, for its counterexample.
+    compiled: Mutex<Option<(Vec<Op>, CellSpec)>>,
 }
 
 /// A key that was decided by a pass over the history.
@@ -130,7 +134,7 @@ fn split_by_key<'h, M: Model>(history: &'h History, model: &M, options: &Options
         let part = |(key, operations)| KeyHistory {
             key,
             operations,
-            known: None,
+            ..KeyHistory::default()
         };
         return whole.into_iter().map(part).collect();
     };
@@ -142,7 +146,7 @@ fn split_by_key<'h, M: Model>(history: &'h History, model: &M, options: &Options
                 return KeyHistory {
                     key: checked.key,
                     operations,
-                    known: None,
+                    ..KeyHistory::default()
                 };
             }
             OnePassVerdict::Legal => (true, Vec::new()),
@@ -155,6 +159,7 @@ fn split_by_key<'h, M: Model>(history: &'h History, model: &M, options: &Options
                 legal,
                 operations: checked.operations,
             }),
+            ..KeyHistory::default()
         }
     };
     straight.into_iter().map(part).collect()
@@ -209,6 +214,9 @@ impl<M: Model> KeyTask<'_, M> {
                     && self.options.witnesses > 0
                 {
                     evidence.excerpt = excerpt::select(&ops, &spec, &evidence.operations);
+                    if result.decided.method == Method::Lists {
+                        *self.part.compiled.lock().expect("no holder panics") = Some((ops, spec));
+                    }
                 }
                 Ok(result)
             }
@@ -274,23 +282,35 @@ impl<M: Model> KeyTask<'_, M> {
             None if *method == Method::Own => {
                 MethodResult::Unknown(format!("the method `{}` does not apply", method.name()))
             }
+            // Only a search is left, and compiling a long key for it cannot be interrupted.
+            None if self.model.cell().is_none() && self.part.operations.len() > LONG_KEY => {
+                MethodResult::Unknown(budget.exhausted_limit()?.to_string())
+            }
             None => return None,
         };
-        let (ops, mut spec) =
-            match NumberedModel::compile_operations(self.model, self.part.operations.iter().copied()) {
-                Ok(compiled) => compiled,
-                Err(unsupported) => return Some(Err(unsupported)),
-            };
+        Some(self.complete_own(answer))
+    }
+
+    fn complete_own(&self, answer: MethodResult) -> Result<KeyResult, Unsupported> {
         let mut decided = MethodOutcome {
             answer,
             method: Method::Own,
             states: 0,
         };
-        Some(Ok(KeyResult {
-            order: self.build_order(&ops, &mut spec, &mut decided),
+        let all = self.part.operations.iter().copied();
+        let (mut operations, mut order) = (0, None);
+        for operation in all.clone() {
+            operations += u64::from(constraint(self.model, operation)?.is_some());
+        }
+        if self.options.linearizations && decided.answer == MethodResult::Legal {
+            let (ops, mut spec) = NumberedModel::compile_operations(self.model, all)?;
+            order = self.build_order(&ops, &mut spec, &mut decided);
+        }
+        Ok(KeyResult {
             decided,
-            operations: ops.len() as u64,
-        }))
+            operations,
+            order,
+        })
     }
 
     fn explain(&self, evidence: IllegalityEvidence) -> Option<(Witness, Option<Diagnosis>)> {
@@ -307,8 +327,11 @@ impl<M: Model> KeyTask<'_, M> {
         let all = self.part.operations.iter().copied();
         match self.model.cell() {
             Some(cell) => {
-                let (mut ops, mut spec) = CellSpec::compile_operations(cell, all).ok()?;
-                spec.share_classes(&mut ops);
+                let (ops, mut spec) = self.part.compiled.lock().ok()?.take().or_else(|| {
+                    let (mut ops, spec) = CellSpec::compile_operations(cell, all).ok()?;
+                    spec.share_classes(&mut ops);
+                    Some((ops, spec))
+                })?;
                 Some(self.build_witness(&self.part.operations, &ops, &mut spec, evidence))
             }
             None => {

@@ -79,13 +79,10 @@ impl<'m, M: Model> NumberedModel<'m, M> {
         let mut actions = Vec::new();
         let mut ops = Vec::new();
         for operation in operations {
-            let Some(action) = model.action(operation)? else {
+            let Some(action) = constraint(model, operation)? else {
                 continue;
             };
             let required = operation.completion.outcome != Outcome::Info;
-            if !required && model.pure(&action) {
-                continue;
-            }
             let class = *classes.entry(action).or_insert_with_key(|action| {
                 actions.push(action.clone());
                 actions.len() as u32 - 1
@@ -163,6 +160,16 @@ impl<M: Model> Spec for NumberedModel<'_, M> {
     fn bytes(&self) -> u64 {
         (2 * self.state_bytes + 8 * self.states.len() + 24 * self.transitions.capacity()) as u64
     }
+}
+
+/// An operation's action, unless it constrains nothing.
+pub(crate) fn constraint<M: Model>(
+    model: &M,
+    operation: &Operation,
+) -> Result<Option<M::Action>, Unsupported> {
+    Ok(model
+        .action(operation)?
+        .filter(|action| operation.completion.outcome != Outcome::Info || !model.pure(action)))
 }
 
 /// The operation's window and identity.

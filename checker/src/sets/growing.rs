@@ -17,15 +17,13 @@ const BYTES_EACH: u64 = 256;
 
 /// Decides one set. Returns `None` if it has a `remove`, a `contains` or a repeated add.
 pub(crate) fn decide(model: &Set, operations: &[&Operation], budget: &Budget) -> Option<Decision> {
-    let mut adds: BTreeMap<Value, &Operation> = BTreeMap::new();
+    let mut adds = Vec::new();
     let mut reads: Vec<(BTreeSet<Value>, &Operation)> = Vec::new();
     let mut held = 0;
     for &operation in operations {
         match model.action(operation).ok()? {
             Some(SetAction::Add(element)) => {
-                if adds.insert(element, operation).is_some() {
-                    return None;
-                }
+                adds.push((element, operation));
                 held += 1;
             }
             Some(SetAction::Read(elements)) => {
@@ -46,6 +44,10 @@ pub(crate) fn decide(model: &Set, operations: &[&Operation], budget: &Budget) ->
             return None;
         }
     }
+    let (count, adds) = (adds.len(), BTreeMap::from_iter(adds));
+    if adds.len() < count {
+        return None;
+    }
     reads.sort_by_key(|(elements, read)| (elements.len(), read.invoked.index));
     Some(match refute(&adds, &reads) {
         Some(refutation) => Decision::Illegal(refutation),
@@ -58,7 +60,6 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
     let mut latest: Option<&Operation> = None;
     let nothing = BTreeSet::new();
     let mut before: (_, Option<&Operation>) = (&nothing, None);
-    let mut shown: BTreeSet<&Value> = BTreeSet::new();
     for (elements, read) in reads {
         if let Some(missing) = before.0.difference(elements).next() {
             return Some(refute_incomparable(
@@ -69,8 +70,8 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
                 before.0,
             ));
         }
-        let new: Vec<&Value> = elements.difference(before.0).collect();
-        for &element in &new {
+        let mut with_new = latest;
+        for element in elements.difference(before.0) {
             let Some(&add) = adds
                 .get(element)
                 .filter(|add| add.invoked.index < read.returned())
@@ -113,11 +114,9 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
                     },
                 });
             }
-            shown.insert(element);
+            with_new = later(with_new, add);
         }
-        for &element in &new {
-            latest = later(latest, adds[element]);
-        }
+        latest = with_new;
         if let Some(late) = too_late(read, latest) {
             return Some(Refutation {
                 core: vec![read.id, late.id],
@@ -133,8 +132,9 @@ fn refute(adds: &BTreeMap<Value, &Operation>, reads: &[(BTreeSet<Value>, &Operat
         before = (elements, Some(*read));
     }
     // An add that no read contains is ordered after all reads and their elements.
+    let mut shown = before.0.iter().peekable();
     for (element, add) in adds {
-        if shown.contains(element) || add.completion.outcome != Outcome::Ok {
+        if shown.next_if_eq(&element).is_some() || add.completion.outcome != Outcome::Ok {
             continue;
         }
         if let (Some(late), Some((_, last))) = (too_late(add, latest), reads.last()) {

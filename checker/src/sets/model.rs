@@ -74,8 +74,14 @@ impl Model for Set {
             ("read", _) => match &completion.value {
                 Value::Nil => Some(SetAction::Read(BTreeSet::new())),
                 Value::List(elements) => {
-                    let mut all = BTreeSet::new();
-                    let twice = elements.iter().find(|element| !all.insert((*element).clone()));
+                    // Building a set at once is much faster than inserting its elements.
+                    let mut all = BTreeSet::from_iter(elements.iter().cloned());
+                    let suspects = if all.len() < elements.len() {
+                        &**elements
+                    } else {
+                        &[]
+                    };
+                    let twice = suspects.iter().find(|element| !all.remove(element));
                     match twice {
                         Some(element) => Some(SetAction::Doubled(element.clone())),
                         None => Some(SetAction::Read(all)),

@@ -80,16 +80,13 @@ impl<'a> Lists<'a> {
             longest_read: NONE,
             start,
         };
-        let mut unseen = Vec::new();
+        let is_listed = spec.values.listed_elements();
         let mut no_list = None;
         for (index, op) in ops.iter().enumerate() {
             match spec.effect_of(op) {
                 act if !op.required && act.is_pure() => {}
-                CellEffect::Append(piece) => match spec.values.element_number(&spec.pieces[piece as usize]) {
-                    Some(element) => lists.append(element, index as u32)?,
-                    None if op.required => unseen.push(piece),
-                    None => {}
-                },
+                CellEffect::Append(element) if !op.required && !is_listed[element as usize] => {}
+                CellEffect::Append(element) => lists.append(element, index as u32)?,
                 CellEffect::Read(list) => {
                     let Some(length) = spec.values.list_origin(list).map(|path| path.length) else {
                         no_list = no_list.or(Some(vec![index]));
@@ -102,10 +99,6 @@ impl<'a> Lists<'a> {
                 }
                 _ => return Err(None),
             }
-        }
-        unseen.sort_unstable();
-        if unseen.windows(2).any(|pair| pair[0] == pair[1]) {
-            return Err(None);
         }
         for element in lists.list_elements(spec.initial) {
             if lists
@@ -250,8 +243,7 @@ impl<'a> Lists<'a> {
             let CellEffect::Append(piece) = self.spec.effect_of(op) else {
                 continue;
             };
-            let element = self.spec.values.element_number(&self.spec.pieces[piece as usize]);
-            if element.is_some_and(|element| seen[element as usize]) {
+            if seen[piece as usize] {
                 continue;
             }
             for (at, latest_op) in [latest_read, latest] {
