@@ -242,6 +242,20 @@ fn check_by_spelling(
         declared,
         options,
     )?;
+    if found.verdict == Verdict::Valid
+        && translated.is_some()
+        && spellings::has_delete_results(&reading.history)
+    {
+        found.sentence += " The results of deletes were not checked.";
+    }
+    if found.verdict == Verdict::Invalid
+        && question.model.map(ModelName::name).or(read_as.model) == Some(ModelName::MultiRegister.name())
+        && let Some(apart) = spellings::separate_keys(reading)
+        && check_by_keys(&apart, question, declared, options)?.0.verdict != Verdict::Invalid
+    {
+        let doubt = "each key may have its own registers. If so, put the key in their names. Otherwise pass --ignore-field for the key, which gives this violation";
+        found = mark_doubtful(found.finding, doubt).into();
+    }
     let (Verdict::Invalid, Some(detected)) = (found.verdict, read_as.model) else {
         return Ok((found, read_as));
     };
@@ -266,7 +280,8 @@ fn check_by_spelling(
             }
         }
         None => spellings::reads_entries(&reading.history).then(|| {
-            "writes store maps, but no read returns one. Record a read of one entry as a map".to_owned()
+            "writes store maps, but a read returns something else. Record a read of one entry as a map"
+                .to_owned()
         }),
     };
     if let Some(doubt) = doubt {

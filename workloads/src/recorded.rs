@@ -164,20 +164,22 @@ impl WorkloadModel {
             Kafka => logs::check_recorded(history, &logs::KAFKA, budget),
             Watch => logs::check_recorded(history, &logs::WATCHES, budget),
             TotalQueue => queues::check_total(history, budget),
-            Lock if choices.is_implied => {
+            Lock if choices.selection == Selection::ByGuarantee => {
                 locks::doubt_holders(locks::mutual_exclusion(history, budget), history, options)
             }
-            Fencing if choices.is_implied => match locks::fencing(history, budget) {
+            Fencing if choices.selection == Selection::ByGuarantee => match locks::fencing(history, budget) {
                 found if found.verdict == perjury_checker::Verdict::Invalid => {
                     locks::doubt_holders(found, history, options)
                 }
                 found => found,
             },
-            Lock if choices.is_named => locks::mutual_exclusion(history, budget),
+            Lock if choices.selection != Selection::Detected => locks::mutual_exclusion(history, budget),
             Lock => locks::check_inferred(history, options),
             Fencing => locks::fencing(history, budget),
             Echo => echo::check(history, budget).into(),
-            Scan if !choices.is_named => scan::check_undeclared(history, choices.isolation, options),
+            Scan if choices.selection == Selection::Detected => {
+                scan::check_undeclared(history, choices.isolation, options)
+            }
             Scan => scan::check(
                 history,
                 scan::claim_of(history, choices.isolation, Claim::PerKey),
@@ -188,7 +190,7 @@ impl WorkloadModel {
         let tokens = match self {
             _ if !self.interprets_results() => return check(&reading.history),
             Fencing => Tokens::Declared,
-            _ if choices.is_named => Tokens::Unchecked,
+            _ if choices.selection != Selection::Detected => Tokens::Unchecked,
             _ => inferred_tokens(reading),
         };
         let interpreted = Interpreted::of(&reading.history, choices.results, tokens);
@@ -196,13 +198,23 @@ impl WorkloadModel {
     }
 }
 
+/// How a model was selected.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Selection {
+    /// From the operations.
+    #[default]
+    Detected,
+    /// With `--expect`, which does not say what the arguments are.
+    ByGuarantee,
+    /// With `--model`.
+    ByName,
+}
+
 /// The user's choices for a check.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Choices {
-    /// Whether the user named the model.
-    pub is_named: bool,
-    /// Whether that was by its guarantee, which does not say what the arguments are.
-    pub is_implied: bool,
+    /// How the model was selected.
+    pub selection: Selection,
     /// The value with which counters begin.
     pub initial: i64,
     /// What the results of updates mean.

@@ -45,23 +45,28 @@ impl TimeUnit {
         whole.checked_mul(self.unit_ns.unwrap_or(1))
     }
 
-    /// Parses a date with slashes. Until a number above 12 shows which is the day, the times are in order either way.
+    /// Parses a date with slashes. If the first date does not show which number is the day, it is the one that changes.
     fn parse_slashes(&mut self, text: &str) -> Option<u64> {
         let (date, time) = text.split_once([' ', 'T'])?;
         let [first, second, third] = Vec::from_iter(date.trim_end_matches(',').split('/'))[..] else {
             return None;
         };
+        let mut days_later = 0;
         let (year, month, day) = if first.len() == 4 {
-            (first, second, third)
+            (first, second.parse().ok()?, third.parse().ok()?)
         } else {
             let numbers = (first.parse().ok()?, second.parse().ok()?);
             let earliest = *self.first_date.get_or_insert(numbers);
             self.date_varies[0] |= earliest.0 != numbers.0;
             self.date_varies[1] |= earliest.1 != numbers.1;
             match earliest {
-                (13.., _) => (third, second, first),
+                (13.., _) => (third, numbers.1, numbers.0),
                 (_, ..13) if self.date_varies == [true; 2] => return None,
-                _ => (third, first, second),
+                (month, ..13) if (1..=31).contains(&numbers.0) => {
+                    days_later = i64::from(numbers.0) - i64::from(month);
+                    (third, month, numbers.1)
+                }
+                _ => (third, numbers.0, numbers.1),
             }
         };
         let time = match civil::Time::strptime("%I:%M:%S%.f %p", time)
@@ -72,7 +77,8 @@ impl TimeUnit {
                 .split_once(':')
                 .map(|(hour, rest)| format!("{hour:0>2}:{rest}"))?,
         };
-        parse_date(&format!("{year}-{month:0>2}-{day:0>2}T{time}"))
+        parse_date(&format!("{year}-{month:0>2}-{day:0>2}T{time}"))?
+            .checked_add_signed(days_later * 86_400 * UNITS_NS[0] as i64)
     }
 
     fn parse(&mut self, text: &str) -> Option<u64> {
@@ -80,7 +86,13 @@ impl TimeUnit {
             return self.to_nanoseconds(whole);
         }
         let Ok(number) = text.parse::<f64>() else {
-            return parse_date(text).or_else(|| self.parse_slashes(text));
+            let (date, later) = text
+                .strip_suffix(" ns")
+                .and_then(|sum| sum.split_once(" + "))
+                .unwrap_or((text, "0"));
+            return parse_date(date)
+                .or_else(|| self.parse_slashes(date))?
+                .checked_add(later.parse().ok()?);
         };
         if !(0.0..u64::MAX as f64).contains(&number) {
             return None;
@@ -119,8 +131,13 @@ pub(super) fn shift_origin(history: &mut History) -> Option<u64> {
     Some(origin_s)
 }
 
+/// A time after a date. The sum is left to [`TimeUnit::read`], because the meaning of a date can depend on earlier ones.
+pub(super) fn date_plus(date: &str, nanoseconds: u64) -> String {
+    format!("{date} + {nanoseconds} ns")
+}
+
 /// Nanoseconds since 1970 of a time in ISO 8601; one without an offset is in UTC.
-pub(super) fn parse_date(text: &str) -> Option<u64> {
+fn parse_date(text: &str) -> Option<u64> {
     let in_utc = || {
         Offset::UTC
             .to_timestamp(text.parse::<civil::DateTime>().ok()?)

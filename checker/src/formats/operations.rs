@@ -58,8 +58,10 @@ impl<'o> OperationReader<'o> {
         );
         let (argument, result) = if f == Function::Read {
             let differs = output.is_some() && output != input;
-            // The names of the registers that it asked for.
-            let names = input.as_ref().filter(|input| differs && row.get(Role::Output).is_nested() && matches!(input, Value::List(names) if names.iter().all(|name| matches!(name, Value::Text(_) | Value::Int(_))))).cloned();
+            let names = input
+                .as_ref()
+                .filter(|input| differs && row.get(Role::Output).is_nested() && is_list_of_names(input))
+                .cloned();
             if differs && names.is_none() {
                 row.discard(Role::Value);
             }
@@ -138,6 +140,11 @@ impl<'o> OperationReader<'o> {
     pub(super) fn finish(self) -> Result<RawHistory, FormatError> {
         self.record.finish(|_| Ok(self.operations.finish()))
     }
+}
+
+/// Whether the argument of a read may name the registers that it requests.
+fn is_list_of_names(argument: &Value) -> bool {
+    matches!(argument, Value::List(names) if names.iter().all(|name| matches!(name, Value::Text(_) | Value::Int(_))))
 }
 
 /// Collects operations that have their start and end.

@@ -203,7 +203,10 @@ impl<R: BufRead> Table<R> {
         &mut self,
         mut take: impl FnMut(&[Datum], u64) -> Result<(), FormatError>,
     ) -> Result<(), FormatError> {
-        let columns = self.header.len();
+        let (columns, names) = (self.header.len(), self.names());
+        let has_words = names.iter().any(|name| name.contains(char::is_alphabetic));
+        // Where each column is, since the last header.
+        let mut positions = Vec::new();
         let (mut record, mut values) = (StringRecord::new(), Values::default());
         while self
             .reader
@@ -217,14 +220,29 @@ impl<R: BufRead> Table<R> {
                 .iter()
                 .rposition(|cell| !cell.is_empty())
                 .map_or(0, |last| last + 1);
-            // Files that were concatenated repeat their header.
-            if width == 0 || record == self.header {
+            // Files that were concatenated repeat their header, perhaps in another order.
+            let position = |name: &String| cells.iter().position(|cell| cell == name);
+            if record == self.header {
+                positions.clear();
+                continue;
+            }
+            if width == columns && has_words && names.iter().all(|name| position(name).is_some()) {
+                positions = names.iter().filter_map(position).collect();
+                continue;
+            }
+            if width == 0 {
                 continue;
             }
             if width > columns {
                 let problem = format!("this row has {width} cells, but the header has {columns}");
                 let hint = "name every column, and put quotes around cells that contain the separator";
                 return Err(FormatError::new(line, problem, hint));
+            }
+            if !positions.is_empty() {
+                cells = positions
+                    .iter()
+                    .map(|at| cells.get(*at).cloned().unwrap_or_default())
+                    .collect();
             }
             let data =
                 cells

@@ -42,16 +42,24 @@ pub(super) fn find_alternative(history: &History) -> Option<ModelName> {
     (other == ModelName::FifoQueue || shapes.any(|names| Some(names) != first)).then_some(other)
 }
 
-/// Whether all writes store maps, and reads return only something else, which may be one of their entries.
+/// Whether all writes store maps, and reads return something else: all of them, or some the value of an entry.
 pub(super) fn reads_entries(history: &History) -> bool {
-    let mut data = history
-        .operations
-        .iter()
-        .filter_map(|one| Some((one.f == Function::Write, data_of(one)?)));
-    data.clone()
-        .all(|(writes, data)| writes == as_map(data).is_some_and(|map| !map.is_empty()))
-        && data.clone().any(|(writes, _)| writes)
-        && data.any(|(writes, _)| !writes)
+    let data = |f| {
+        history
+            .operations
+            .iter()
+            .filter(move |one| one.f == f)
+            .filter_map(data_of)
+    };
+    let filled_map = |data| as_map(data).filter(|map| !map.is_empty());
+    let Some(maps) = data(Function::Write).map(filled_map).collect::<Option<Vec<_>>>() else {
+        return false;
+    };
+    let entries = BTreeSet::from_iter(maps.into_iter().flat_map(BTreeMap::into_values));
+    let (whole, others): (Vec<_>, Vec<_>) = data(Function::Read).partition(|read| filled_map(read).is_some());
+    !entries.is_empty()
+        && !others.is_empty()
+        && (whole.is_empty() || others.iter().any(|read| entries.contains(read)))
 }
 
 /// What an operation wrote or read, unless that is nothing.
@@ -68,14 +76,21 @@ fn data_of(operation: &Operation) -> Option<&Value> {
 fn map_of(operation: &Operation) -> Option<BTreeMap<&Value, &Value>> {
     match (&operation.f, data_of(operation)) {
         (Function::Read | Function::Delete, None) => Some(BTreeMap::new()),
-        (_, data) => as_map(data?).or_else(|| {
-            // A list of values answers a list of names.
-            let (names, values) = (elements_of(&operation.argument), elements_of(data?));
-            (names != values
+        (_, data) => {
+            // A list of values answers a list of names, even if the values are pairs.
+            let (map, names, values) = (
+                as_map(data?),
+                elements_of(&operation.argument),
+                elements_of(data?),
+            );
+            let is_absent = |name| map.as_ref().is_none_or(|map| !map.contains_key(name));
+            let is_positional = names != values
                 && names.len() == values.len()
-                && names.iter().all(|name| matches!(name, Value::Text(_))))
-            .then(|| names.iter().zip(values).collect())
-        }),
+                && names
+                    .iter()
+                    .all(|name| matches!(name, Value::Text(_)) && is_absent(name));
+            is_positional.then(|| names.iter().zip(values).collect()).or(map)
+        }
     }
 }
 
@@ -156,19 +171,47 @@ fn translate_maps(history: &History, question: &Question, copy: &mut Reading) ->
             return Err(Unrecognised(why.to_owned()));
         }
         let f = Value::from(if one.f == Function::Read { "read" } else { "write" });
-        // The model has one set of registers for all keys.
-        let qualify = |name: &Value| match &one.key {
-            Some(key) => vec![Value::from(&**key), name.clone()].into(),
-            None => name.clone(),
-        };
         let steps = map
             .into_iter()
-            .map(|(name, value)| vec![f.clone(), qualify(name), value.clone()].into());
+            .map(|(name, value)| vec![f.clone(), qualify(one, name), value.clone()].into());
         let steps = Value::List(steps.collect());
         (txn.f, txn.argument, txn.completion.value) = (Function::Txn, steps.clone(), steps);
     }
     copy.nil_read.take_if(|_| omitted > 0);
     Ok(())
+}
+
+/// A register of the operation's key. The model has one set of registers for all keys.
+fn qualify(operation: &Operation, name: &Value) -> Value {
+    match &operation.key {
+        Some(key) => vec![Value::from(&**key), name.clone()].into(),
+        None => name.clone(),
+    }
+}
+
+/// The transactions with a set of registers for each key, if they have several keys.
+pub(super) fn separate_keys(reading: &Reading) -> Option<Reading> {
+    let all = &reading.history.operations;
+    all.iter()
+        .find(|one| one.f == Function::Txn && one.key != all[0].key)?;
+    let mut copy = reading.clone();
+    for (one, txn) in all.iter().zip(&mut copy.history.operations) {
+        for steps in [&mut txn.argument, &mut txn.completion.value] {
+            let rename = |step: &Value| match elements_of(step) {
+                [f, name, value] => vec![f.clone(), qualify(one, name), value.clone()].into(),
+                _ => step.clone(),
+            };
+            *steps = Value::List(elements_of(steps).iter().map(rename).collect());
+        }
+    }
+    Some(copy)
+}
+
+/// Whether a delete returned a count or a flag, which its translation drops.
+pub(super) fn has_delete_results(history: &History) -> bool {
+    history.operations.iter().any(|one| {
+        one.f == Function::Delete && matches!(one.completion.value, Value::Int(_) | Value::Bool(_))
+    })
 }
 
 /// The argument of a read or a delete is a name, or a list or map of names. Without one, it means all registers.

@@ -293,6 +293,7 @@ pub fn doubt_holders(found: Classified, history: &History, options: &Options) ->
         _ if history.operations.iter().all(|one| one.argument == Value::Nil) => return found,
         Verdict::Invalid if may_name_locks(history, options) => ABOUT_LOCK_NAMES,
         Verdict::Valid if has_two_processes_as_holders(history, &options.budget) => ABOUT_HOLDERS,
+        Verdict::Valid => return found.map(|finding| unless_interrupted(finding, &options.budget)),
         _ => return found,
     };
     mark_unknown(found.finding, doubt).into()

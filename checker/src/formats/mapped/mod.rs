@@ -6,6 +6,7 @@
 
 pub(super) mod doubt;
 mod draft;
+mod durations;
 mod empty_values;
 pub(super) mod names;
 mod outcome;
@@ -397,6 +398,7 @@ impl Pass<'_> {
             .or(self.possible_miss.filter(|_| !has_misses))
             .or(about_values)
             .or(self.zero_ends.doubt())
+            .or_else(|| self.classifier.doubt_unit(&raw.sequenced.history))
             .or_else(|| self.counters?.doubt(paths))
             .or(about_swaps.filter(|_| omits_false == Some(true)));
         raw.mapped.layout = Some(layout);

@@ -47,6 +47,8 @@ pub(in crate::formats) struct Path {
     pub word: String,
     /// The unit of time that its name has, in nanoseconds.
     pub unit: Option<f64>,
+    /// The most digits after a decimal point in the first records. Recorders omit trailing zeros.
+    pub decimals: usize,
     pub parent: usize,
     pub depth: usize,
     pub side: Side,

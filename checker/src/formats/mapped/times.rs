@@ -3,13 +3,13 @@
 use rustc_hash::FxHashMap;
 
 use super::doubt::Doubt;
+use super::durations::end_after;
 use super::outcome::Record;
-use super::paths::{Cell, Paths, datum_at};
+use super::paths::{Cell, Path, Paths, datum_at};
 use super::plan::{Plan, Use};
 use super::rows::Translation;
 use super::source::entries;
 use crate::formats::FormatError;
-use crate::formats::clock::parse_date;
 use crate::formats::fields::{Role, split_words};
 use crate::formats::marks::{Signal, is_zero};
 use crate::formats::scan::Datum;
@@ -27,12 +27,12 @@ impl<'r> Record<'r> {
         let roles = [Role::Start, Role::Duration];
         end_after(
             roles.map(|role| self.first(role)),
-            roles.map(|role| self.unit(role)),
+            roles.map(|role| self.path(role)),
         )
     }
 
-    fn unit(&self, role: Role) -> Option<f64> {
-        self.paths.all[self.plan.paths_of(role).next()?].unit
+    fn path(&self, role: Role) -> Option<&Path> {
+        Some(&self.paths.all[self.plan.paths_of(role).next()?])
     }
 
     /// The end, unless it stands for an operation that never returned.
@@ -43,9 +43,9 @@ impl<'r> Record<'r> {
     /// # Errors
     /// If the fields are named like `start_ms` and `end_ns`.
     pub fn require_one_unit(&self) -> Result<(), FormatError> {
-        match self
-            .unit(Role::Start)
-            .zip(self.unit(Role::End))
+        let unit = |role| self.path(role)?.unit;
+        match unit(Role::Start)
+            .zip(unit(Role::End))
             .is_none_or(|(start, end)| start == end)
         {
             true => Ok(()),
@@ -56,57 +56,6 @@ impl<'r> Record<'r> {
             )),
         }
     }
-}
-
-/// The end, if the start shows that it has another unit than the duration.
-fn end_across_units(start: &str, start_ns: Option<f64>, duration: &str, unit_ns: f64) -> Option<String> {
-    const SECONDS_SINCE_1970: std::ops::Range<f64> = 1.4e9..2.2e9;
-    // Both may have been rounded down, and an end that is too early could cause a false positive.
-    let precision = |text: &str| {
-        let fraction = text.split_once('.').unwrap_or_default().1;
-        0.1f64.powi(fraction.bytes().take_while(u8::is_ascii_digit).count() as i32)
-    };
-    let duration_ns =
-        (duration.parse::<f64>().ok().filter(|one| *one >= 0.0)? + precision(duration)) * unit_ns;
-    let Ok(number) = start.parse::<f64>() else {
-        return Some(
-            parse_date(start)?
-                .checked_add((duration_ns + precision(start) * 1e9) as u64)?
-                .to_string(),
-        );
-    };
-    let since_1970 = [1e9, 1e6, 1e3, 1.0]
-        .into_iter()
-        .find(|unit| SECONDS_SINCE_1970.contains(&(number * unit / 1e9)));
-    // A monotonic clock in the unit of the duration reaches the smaller of these numbers too.
-    let is_clear = |unit: &f64| *unit < unit_ns || unit_ns == 1e6 && start.contains('.');
-    let start_ns = start_ns.or(since_1970.filter(is_clear))?;
-    let length = duration_ns / start_ns + precision(start);
-    (start_ns != unit_ns).then(|| match start.parse::<u64>() {
-        Ok(start) => start.saturating_add(length.ceil() as u64).to_string(),
-        Err(_) => (number + length).to_string(),
-    })
-}
-
-/// Adds a start and a duration, with the units in their names.
-pub(super) fn end_after(parts: [Datum; 2], units: [Option<f64>; 2]) -> Option<String> {
-    let [start, duration] = Some(parts).filter(|[_, duration]| !duration.is_nil())?;
-    if let Some(end) =
-        units[1].and_then(|unit| end_across_units(&spelling(start), units[0], &spelling(duration), unit))
-    {
-        return Some(end);
-    }
-    Some(
-        match (
-            parts.map(whole_number),
-            parts.map(|part| spelling(part).parse::<f64>()),
-        ) {
-            ([Some(start), Some(duration)], _) => start.saturating_add(duration).to_string(),
-            (_, [Ok(start), Ok(duration)]) => (start + duration).to_string(),
-            // The reader reports this as a malformed time.
-            _ => parts.map(spelling).join(" + "),
-        },
-    )
 }
 
 pub(super) fn real_end<'r>(start: Datum<'r>, end: Datum<'r>) -> Datum<'r> {

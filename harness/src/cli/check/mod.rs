@@ -36,7 +36,7 @@ use perjury_results::{RunFolder, TestRecord, VerdictRecord};
 use perjury_runner::exit;
 use perjury_verdict::responses::Responses;
 use perjury_verdict::{Checked, Observations, decide, redecide};
-use perjury_workloads::recorded::{Choices, WorkloadModel};
+use perjury_workloads::recorded::{Choices, Selection, WorkloadModel};
 use perjury_workloads::{Gap, GapKind};
 
 use super::{CommandError, Outcome, ci, environments, generals};
@@ -464,8 +464,11 @@ impl<'a> CheckSettings<'a> {
             }
         };
         let choices = Choices {
-            is_named: self.model.is_some(),
-            is_implied: self.args.implied_model().is_some(),
+            selection: match (self.args.implied_model(), self.model) {
+                (Some(_), _) => Selection::ByGuarantee,
+                (None, Some(_)) => Selection::ByName,
+                (None, None) => Selection::Detected,
+            },
             initial,
             results: self.results(),
             isolation: self

@@ -536,3 +536,86 @@ fn a_stored_run_without_its_sessions_is_not_valid() {
         assert_exit(&mut perjury(folder.path(), command), code, &[word]);
     }
 }
+
+/// Two writes and a read of the first, which is stale unless the second write is still running.
+#[track_caller]
+fn check_latency([a, b, c]: [&str; 3], latency_ms: u32, code: i32, word: &str) {
+    let file =
+        format!("client,op,value,start,latency_ms\n0,put,a,{a},9\n0,put,b,{b},{latency_ms}\n1,get,a,{c},9\n");
+    check(&[&file], "h/0 --field duration=latency_ms", code, word);
+}
+
+#[test]
+fn a_start_without_its_trailing_zeros_keeps_its_precision() {
+    check_latency(["1700000001.125", "1700000002", "1700000002.5"], 12, 1, "");
+    check_latency(
+        [
+            "2026-03-04 00:00:01.125",
+            "2026-03-04 00:00:02",
+            "2026-03-04 00:00:02.5",
+        ],
+        12,
+        1,
+        "",
+    );
+}
+
+#[test]
+fn whole_seconds_are_not_taken_for_milliseconds() {
+    check_latency(["1700000001", "1700000004", "1700000008"], 12, 2, "start_s");
+}
+
+#[test]
+fn dates_with_slashes_take_durations_across_midnight() {
+    for [one, next] in [["12/01", "13/01"], ["03/04", "04/04"], ["04/03", "04/04"]] {
+        let starts = [(one, "23:59:50"), (one, "23:59:58"), (next, "00:00:02")]
+            .map(|(day, time)| format!("{day}/2026 {time}"));
+        for (latency, code) in [(12, 1), (5000, 0)] {
+            check_latency(starts.each_ref().map(String::as_str), latency, code, "");
+        }
+    }
+}
+
+#[test]
+fn merged_tables_keep_their_own_column_order() {
+    for (read, code) in [("a", 0), ("b", 1)] {
+        let other = format!("start,end,value,op,client\n3,4,{read},get,1\n");
+        check(
+            &["client,op,value,start,end\n0,put,a,1,2\n", &other],
+            "h",
+            code,
+            "",
+        );
+    }
+}
+
+#[test]
+fn a_read_of_one_entry_among_whole_maps_is_a_question() {
+    for (read, code) in [(1, 2), (7, 1)] {
+        let rows = format!(r#"op value output / put {{"x":1}} / get  {{"x":1}} / get x {read}"#);
+        check(&[&table(&rows)], "h/0", code, "");
+    }
+}
+
+#[test]
+fn a_multi_get_may_return_pairs() {
+    for (read, code) in [("[[1,2],[3,4]]", 0), ("[[3,4],[1,2]]", 1)] {
+        let rows = format!(r#"op value output / put {{"x":[1,2],"y":[3,4]}} / get ["x","y"] {read}"#);
+        check(&[&table(&rows)], "h/0 --model multi-register", code, "");
+    }
+}
+
+#[test]
+fn multi_register_says_that_it_ignores_the_results_of_deletes() {
+    let file = table(r#"op value output / put {"x":1} / get  {"x":1} / delete ["x"] false"#);
+    check(&[&file], "h/0 --model multi-register", 0, "results of deletes");
+}
+
+#[test]
+fn transactions_under_different_keys_may_have_their_own_registers() {
+    for (read, code) in [(1, 2), (2, 0), (3, 1)] {
+        let rows =
+            format!(r#"op key value / txn u [["w","x",1]] / txn v [["w","x",2]] / txn u [["r","x",{read}]]"#);
+        check(&[&table(&rows)], "h/0 --model multi-register", code, "");
+    }
+}

@@ -5,10 +5,11 @@ pub(in crate::formats) mod record;
 
 use rustc_hash::FxHashMap;
 
+use super::durations::end_after;
 use super::paths::{Cell, Paths, ROOT};
 use super::source::Source;
 use super::survey::{Classifier, Kind};
-use super::times::{end_after, real_end, time};
+use super::times::{real_end, time};
 use super::{ReadContext, Reader};
 use crate::formats::audit::OwnRules;
 use crate::formats::fields::{Layout, Role, Row};
@@ -99,7 +100,8 @@ pub(super) fn read(
         .into_iter()
         .next()
         .or(initial)
-        .or(pass.audit.into_doubt(&paths));
+        .or(pass.audit.into_doubt(&paths))
+        .or_else(|| pass.classifier.doubt_unit(&raw.sequenced.history));
     Ok(raw)
 }
 
@@ -203,7 +205,7 @@ impl Pass<'_> {
             record.take_path(path);
         }
         record.take_key(&mut row);
-        let units = [Role::Start, Role::Duration].map(|role| paths.all[record.find(role)?.0].unit);
+        let units = [Role::Start, Role::Duration].map(|role| Some(&paths.all[record.find(role)?.0]));
         for role in [Role::Node, Role::Index, Role::Time, Role::Start]
             .into_iter()
             .filter(|role| layout.has(*role))
