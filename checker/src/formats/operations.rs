@@ -62,10 +62,16 @@ impl<'o> OperationReader<'o> {
                 .as_ref()
                 .filter(|input| differs && row.get(Role::Output).is_nested() && is_list_of_names(input))
                 .cloned();
+            let is_entry = differs
+                && matches!(row.get(Role::Output), Datum::Nil | Datum::Nested([b'{', ..], _))
+                && row.get(Role::Value) != row.get(Role::Key);
+            let name = input
+                .clone()
+                .filter(|input| is_entry && matches!(input, Value::Text(name) if !name.is_empty()));
             if differs && names.is_none() {
                 row.discard(Role::Value);
             }
-            (names.unwrap_or_default(), output.or(input))
+            (names.or(name).unwrap_or_default(), output.or(input))
         } else {
             let argument = input.unwrap_or_default();
             // A revision, a count or a refusal.
@@ -135,6 +141,52 @@ impl<'o> OperationReader<'o> {
             ));
         }
         Ok((begin, end))
+    }
+
+    /// Ends each operation by its process's next start, if only rounding makes them overlap. `rounding` has a start and its end for
+    /// a duration of 0. Returns whether the processes are sequential.
+    pub(super) fn trim_rounded_ends(&mut self, rounding: &[String; 2]) -> bool {
+        let [Ok(Some(start)), Ok(Some(end))] = rounding
+            .each_ref()
+            .map(|time| self.record.clock.read(Datum::Text(time.as_bytes()), 1))
+        else {
+            return false;
+        };
+        // The recorder may have rounded up too.
+        let slack = end.saturating_sub(start).saturating_mul(2);
+        let mut windows = Vec::from_iter(
+            self.operations
+                .operations
+                .iter_mut()
+                .filter(|one| one.process != ANONYMOUS && one.completion.outcome != Outcome::Info)
+                .filter_map(|one| {
+                    Some((
+                        one.process,
+                        one.invoked.time,
+                        &mut one.completion.at.as_mut()?.time,
+                    ))
+                }),
+        );
+        windows.sort_by_cached_key(|(process, start, _)| (*process, *start));
+        let overlaps = windows
+            .windows(2)
+            .filter(|pair| pair[0].0 == pair[1].0)
+            .map(|pair| pair[0].2.saturating_sub(pair[1].1));
+        if overlaps.max().is_none_or(|overlap| overlap > slack) {
+            return false;
+        }
+        // Nothing orders operations with equal starts.
+        let mut next = (ANONYMOUS, 0);
+        for equal in windows
+            .chunk_by_mut(|one, other| (one.0, one.1) == (other.0, other.1))
+            .rev()
+        {
+            for (_, _, end) in equal.iter_mut().filter(|one| one.0 == next.0) {
+                **end = next.1.min(**end);
+            }
+            next = (equal[0].0, equal[0].1);
+        }
+        true
     }
 
     pub(super) fn finish(self) -> Result<RawHistory, FormatError> {

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use rustc_hash::FxHashMap;
-
 use super::{Function, History, Key, Operation, Outcome, Value};
 
 /// Whether an operation succeeded.
@@ -62,15 +60,4 @@ pub(crate) fn written_value(operation: &Operation) -> Option<&Value> {
         (Function::Cas, Value::List(pair)) => pair.get(1),
         _ => None,
     }
-}
-
-/// Whether some process has several operations, and none has two at once.
-pub(crate) fn has_sessions(history: &History) -> bool {
-    let (mut ends, mut has_several) = (FxHashMap::default(), false);
-    let is_sequential = history.operations.iter().filter(|one| is_ok(one)).all(|one| {
-        let previous = ends.insert(one.process, one.completion.at.unwrap_or(one.invoked).time);
-        has_several |= previous.is_some();
-        previous.is_none_or(|end| end <= one.invoked.time)
-    });
-    is_sequential && has_several
 }

@@ -3,7 +3,7 @@
 use rustc_hash::FxHashMap;
 
 use crate::anomaly::Classified;
-use crate::history::access::{has_sessions, is_ok};
+use crate::history::access::is_ok;
 use crate::history::{Completion, Function, History, Outcome, Value};
 use crate::linearizability::Options;
 use crate::models::{ModelName, ModelOptions, NilRead};
@@ -85,4 +85,15 @@ fn bound_sequential(mut history: History, options: &Options) -> Option<Classifie
         .retain(|one| one.completion.value != Value::Nil && one.completion.value != ABSENT.into());
     Some(quorum::classify(&history, Promise::Sequential, options).swap_remove(0))
         .filter(|found| found.verdict == Verdict::Invalid)
+}
+
+/// Whether some process has several operations, and none has two at once.
+fn has_sessions(history: &History) -> bool {
+    let (mut ends, mut has_several) = (FxHashMap::default(), false);
+    let is_sequential = history.operations.iter().filter(|one| is_ok(one)).all(|one| {
+        let previous = ends.insert(one.process, one.completion.at.unwrap_or(one.invoked).time);
+        has_several |= previous.is_some();
+        previous.is_none_or(|end| end <= one.invoked.time)
+    });
+    is_sequential && has_several
 }

@@ -83,12 +83,15 @@ fn map_of(operation: &Operation) -> Option<BTreeMap<&Value, &Value>> {
                 elements_of(&operation.argument),
                 elements_of(data?),
             );
-            let is_absent = |name| map.as_ref().is_none_or(|map| !map.contains_key(name));
+            let is_absent = |name| {
+                map.as_ref()
+                    .is_none_or(|map| !map.keys().any(|key| is_same(name, key)))
+            };
             let is_positional = names != values
                 && names.len() == values.len()
                 && names
                     .iter()
-                    .all(|name| matches!(name, Value::Text(_)) && is_absent(name));
+                    .all(|name| matches!(name, Value::Text(_) | Value::Int(_)) && is_absent(name));
             is_positional.then(|| names.iter().zip(values).collect()).or(map)
         }
     }
@@ -150,17 +153,31 @@ fn translate_maps(history: &History, question: &Question, copy: &mut Reading) ->
         .unwrap_or_default();
     let mut omitted = 0;
     for (one, txn) in history.operations.iter().zip(&mut copy.history.operations) {
-        let mut map = map_of(one).unwrap_or_default();
+        let known = registers.entry(&one.key).or_default();
+        let register = |name: &Value| {
+            known
+                .get(name)
+                .or_else(|| known.get(&Value::from(&*name.to_string())))
+                .copied()
+        };
+        let mut map = BTreeMap::from_iter(
+            map_of(one)
+                .unwrap_or_default()
+                .into_iter()
+                .map(|(name, value)| (register(name).unwrap_or(name), value)),
+        );
+        // A recorder fills in a zero value, or repeats the result.
+        let is_filler = one.f == Function::Delete
+            && match one.argument {
+                Value::Int(_) => !known.iter().any(|name| is_number(name)),
+                Value::Bool(_) => true,
+                _ => false,
+            };
         if one.f == Function::Delete
             || one.f == Function::Read && is_ok(one) && question.nil_read != Some(NilRead::Unknown)
         {
             let present = map.len();
-            for name in registers
-                .get(&one.key)
-                .into_iter()
-                .flatten()
-                .filter(|name| is_requested(one, name))
-            {
+            for name in known.iter().filter(|name| is_filler || is_requested(one, name)) {
                 map.entry(name).or_insert(&absent);
             }
             omitted += map.len() - present;
@@ -216,11 +233,6 @@ pub(super) fn has_delete_results(history: &History) -> bool {
 
 /// The argument of a read or a delete is a name, or a list or map of names. Without one, it means all registers.
 fn is_requested(operation: &Operation, name: &Value) -> bool {
-    // JSON has only strings as the names of a map.
-    let is_same = |one: &Value| {
-        one == name
-            || matches!((one, name), (Value::Int(number), Value::Text(text)) if text.parse() == Ok(*number))
-    };
     match &operation.argument {
         all if *all == Value::Nil || operation.f == Function::Read && *all == operation.completion.value => {
             true
@@ -229,10 +241,19 @@ fn is_requested(operation: &Operation, name: &Value) -> bool {
             names.is_empty()
                 || names
                     .iter()
-                    .any(|one| is_same(elements_of(one).first().unwrap_or(one)))
+                    .any(|one| is_same(elements_of(one).first().unwrap_or(one), name))
         }
-        // A recorder fills in a zero value, or repeats the result.
-        Value::Int(_) | Value::Bool(_) if operation.f == Function::Delete => true,
-        one => *one == Value::from("") || is_same(one),
+
+        one => *one == Value::from("") || is_same(one, name),
     }
+}
+
+/// JSON has only strings as the names of a map.
+fn is_same(requested: &Value, name: &Value) -> bool {
+    requested == name
+        || matches!((requested, name), (Value::Int(number), Value::Text(text)) if text.parse() == Ok(*number))
+}
+
+fn is_number(name: &Value) -> bool {
+    matches!(name, Value::Int(_)) || matches!(name, Value::Text(text) if text.parse::<i64>().is_ok())
 }

@@ -304,6 +304,9 @@ impl<'o> Fields<'o> {
         if !names.is_empty() {
             hint += &format!("; if it is one of {}, add --field {role}=NAME", names.join(", "));
         }
+        if role == "end" && !names.is_empty() {
+            hint += ", or --field duration=NAME for a latency";
+        }
         if role == "type" && !names.is_empty() {
             hint += "; if a record is a whole operation, add --field start=NAME --field end=NAME";
         }

@@ -11,48 +11,107 @@ use crate::formats::values::{quote, spelling, whole_number};
 
 const SECONDS_SINCE_1970: Range<f64> = 1.4e9..2.2e9;
 
-/// What the first records show about their starts and durations.
+/// Starts may have a finer unit if at least this many are, on average, this many durations apart.
+const SPARSE: f64 = 20.0;
+
+/// The starts and durations of the first records.
 #[derive(Default)]
-pub(super) struct Scales {
+pub(super) struct Sample {
     /// By path.
     decimals: Vec<usize>,
-    /// The first start that is a number, the paths of it and its duration, and its line.
-    first: Option<(f64, [usize; 2], u64)>,
+    /// The first start, the paths of it and its duration, and its line.
+    first: Option<(String, [usize; 2], u64)>,
+    numbers: Vec<(f64, f64)>,
 }
 
-impl Scales {
+/// What a sample shows about durations that have a unit.
+#[derive(Clone, Default)]
+pub(super) struct Scales {
+    /// A start, and the end that it gets with a duration of 0.
+    pub rounding: Option<[String; 2]>,
+    /// The starts may have a larger unit. The operations of a process would then overlap.
+    pub unless_sequential: Option<Doubt>,
+    /// They may have a smaller one, so that operations end too early.
+    pub if_invalid: Option<Doubt>,
+}
+
+impl Sample {
     pub fn add(&mut self, paths: &Paths, cells: &[Cell], line: u64) {
         self.decimals.resize(paths.all.len(), 0);
         for &(path, datum) in cells.iter().filter(|cell| !cell.1.is_nested()) {
             self.decimals[path] = self.decimals[path].max(decimals(&spelling(datum)));
         }
-        let find = |role| cells.iter().find(|cell| paths.all[cell.0].has_role(role));
-        self.first = self.first.or_else(|| {
-            let (start, duration) = (find(Role::Start)?, find(Role::Duration)?);
-            Some((spelling(start.1).parse().ok()?, [start.0, duration.0], line))
-        });
+        let find = |role| {
+            cells
+                .iter()
+                .find(|cell| paths.all[cell.0].has_role(role) && !cell.1.is_nil())
+        };
+        if let (Some(start), Some(duration)) = (find(Role::Start), find(Role::Duration)) {
+            self.first
+                .get_or_insert_with(|| (spelling(start.1).into_owned(), [start.0, duration.0], line));
+            self.numbers.extend(
+                spelling(start.1)
+                    .parse()
+                    .ok()
+                    .zip(spelling(duration.1).parse().ok()),
+            );
+        }
     }
 
-    /// Returns a doubt if the starts are taken to have the unit of the durations, but may have a larger one.
-    pub fn apply(self, paths: &mut Paths) -> Option<Doubt> {
+    /// Also gives the paths their precision.
+    pub fn finish(self, paths: &mut Paths) -> Option<Scales> {
         paths
             .all
             .iter_mut()
-            .zip(self.decimals)
-            .for_each(|(path, decimals)| path.decimals = decimals);
-        let (number, pair, line) = self.first?;
+            .zip(&self.decimals)
+            .for_each(|(path, decimals)| path.decimals = *decimals);
+        let (first, pair, line) = self.first?;
         let [start, duration] = pair.map(|path| &paths.all[path]);
         let unit_ns = duration.unit?;
-        (clear_unit(number, start, unit_ns).is_none() && unit_since_1970(number)? != unit_ns).then(|| {
-            let [start, duration] = [start, duration].map(|path| quote(&path.text));
-            Doubt::new(line, format!("the field {start} may have another unit than {duration}; put its unit in its name, as in start_s or start_ms"))
-        })
+        let end = rounded_end(
+            [Datum::Text(first.as_bytes()), Datum::Int(0)],
+            [Some(start), Some(duration)],
+        )?;
+        let mut scales = Scales {
+            rounding: Some([first, end]),
+            ..Scales::default()
+        };
+        if let [(first, _), .., (last, _)] = self.numbers[..]
+            && clear_unit(first, start, unit_ns).is_none()
+            && unit_since_1970(first) != Some(unit_ns)
+        {
+            let [name, other] = [start, duration].map(|path| quote(&path.text));
+            let doubt = || {
+                Doubt::new(
+                    line,
+                    format!(
+                        "the field {name} may have another unit than {other}; put its unit in its name, as in start_s or start_ms"
+                    ),
+                )
+            };
+            let busy: f64 = self.numbers.iter().map(|(_, duration)| duration + 1.0).sum();
+            scales.unless_sequential =
+                (start.decimals > 0 && unit_ns < 1e9 || unit_since_1970(first).is_some()).then(doubt);
+            scales.if_invalid = (unit_ns > 1.0
+                && self.numbers.len() as f64 >= SPARSE
+                && (last - first).abs() > SPARSE * busy)
+                .then(doubt);
+        }
+        Some(scales)
     }
 }
 
+/// The decimal places of a number or a date, as in `1.25`, `5e-05` and `10:00:00,125`.
 fn decimals(text: &str) -> usize {
-    let fraction = text.split_once('.').unwrap_or_default().1;
-    fraction.bytes().take_while(u8::is_ascii_digit).count()
+    let fraction = text.rsplit_once(['.', ',']).unwrap_or_default().1;
+    let exponent = text
+        .split_once(['e', 'E'])
+        .and_then(|(_, exponent)| exponent.parse::<i8>().ok());
+    fraction
+        .bytes()
+        .take_while(u8::is_ascii_digit)
+        .count()
+        .saturating_add_signed(-isize::from(exponent.unwrap_or(0)))
 }
 
 fn unit_since_1970(time: f64) -> Option<f64> {
@@ -67,8 +126,8 @@ fn clear_unit(start: f64, path: &Path, duration_unit: f64) -> Option<f64> {
     path.unit.or(unit_since_1970(start).filter(is_clear))
 }
 
-/// The end, if the start shows that it has another unit than the duration.
-fn end_across_units(parts: [Datum; 2], paths: [Option<&Path>; 2]) -> Option<String> {
+/// The latest possible end, if the duration has a unit.
+fn rounded_end(parts: [Datum; 2], paths: [Option<&Path>; 2]) -> Option<String> {
     let (start_path, duration_path) = (paths[0]?, paths[1]?);
     let unit_ns = duration_path.unit?;
     let [start, duration] = parts.map(spelling);
@@ -85,11 +144,10 @@ fn end_across_units(parts: [Datum; 2], paths: [Option<&Path>; 2]) -> Option<Stri
         };
         return Some(date_plus(&start, (duration_ns + seconds * 1e9) as u64));
     };
-    let start_ns = clear_unit(number, start_path, unit_ns)?;
-    let length = duration_ns / start_ns + precision(&start, start_path);
-    (start_ns != unit_ns).then(|| match start.parse::<u64>() {
+    let length = duration_ns / clear_unit(number, start_path, unit_ns).unwrap_or(unit_ns);
+    Some(match start.parse::<u64>() {
         Ok(start) if start_path.decimals == 0 => start.saturating_add(length.ceil() as u64).to_string(),
-        _ => (number + length).to_string(),
+        _ => (number + length + precision(&start, start_path)).to_string(),
     })
 }
 
@@ -98,7 +156,7 @@ pub(super) fn end_after(parts: [Datum; 2], paths: [Option<&Path>; 2]) -> Option<
     if parts[1].is_nil() {
         return None;
     }
-    end_across_units(parts, paths).or_else(|| {
+    rounded_end(parts, paths).or_else(|| {
         Some(
             match (
                 parts.map(whole_number),

@@ -32,6 +32,7 @@ use super::values::{quote, spelling};
 use super::{FileFormat, FormatError, Parts, RawHistory, ReadOptions};
 use crate::history::{Function, Value};
 
+use durations::Scales;
 use names::Flag;
 use outcome::Record;
 use paths::{Paths, ROOT, datum_at};
@@ -146,10 +147,18 @@ impl<'o> Reader<'o> {
         }
     }
 
-    fn finish(self) -> Result<RawHistory, FormatError> {
+    fn finish(self, scales: &Scales) -> Result<RawHistory, FormatError> {
         match self {
             Reader::Events(reader) => reader.finish(),
-            Reader::Operations(reader) => reader.finish(),
+            Reader::Operations(mut reader) => {
+                let is_sequential = scales
+                    .rounding
+                    .as_ref()
+                    .is_some_and(|times| reader.trim_rounded_ends(times));
+                let mut raw = reader.finish()?;
+                raw.mapped.doubt = scales.unless_sequential.clone().filter(|_| !is_sequential);
+                Ok(raw)
+            }
         }
     }
 
@@ -346,7 +355,7 @@ impl Pass<'_> {
         initial: Option<(String, Value)>,
         context: &mut ReadContext,
     ) -> Result<RawHistory, FormatError> {
-        let mut raw = self.reader.finish()?;
+        let mut raw = self.reader.finish(&self.classifier.scales)?;
         let (layout, survey) = (self.classifier.layout, self.survey);
         let (initial, about_initial) = initial.map_or((None, None), |(path, value)| {
             unclear_values::confirm_initial(&raw, &path, value)
@@ -386,7 +395,7 @@ impl Pass<'_> {
         raw.mapped.initial = initial.or(raw.mapped.initial);
         raw.notes.unused_fields.extend(self.unused.results(paths));
         let about_fields = |if_valid| self.unused.doubt(paths, &raw.sequenced.history, if_valid);
-        context.if_invalid = about_fields(false);
+        context.if_invalid = about_fields(false).or(self.classifier.scales.if_invalid);
         let doubt = self
             .doubt
             .or(about_initial.filter(|_| context.initial.is_none()))
@@ -398,7 +407,7 @@ impl Pass<'_> {
             .or(self.possible_miss.filter(|_| !has_misses))
             .or(about_values)
             .or(self.zero_ends.doubt())
-            .or_else(|| self.classifier.doubt_unit(&raw.sequenced.history))
+            .or(raw.mapped.doubt)
             .or_else(|| self.counters?.doubt(paths))
             .or(about_swaps.filter(|_| omits_false == Some(true)));
         raw.mapped.layout = Some(layout);

@@ -181,9 +181,9 @@ pub(super) fn suggests_outage(text: &str) -> bool {
 /// The unit of time in a name such as `start_ms`, in nanoseconds.
 pub(super) fn unit(name: &str) -> Option<f64> {
     let units = [
-        ("ms milli millis", 1e6),
-        ("us micro micros", 1e3),
-        ("ns nano nanos", 1.0),
+        ("ms msec milli millis milliseconds", 1e6),
+        ("us usec micro micros microseconds", 1e3),
+        ("ns nsec nano nanos nanoseconds", 1.0),
         ("sec secs seconds", 1e9),
     ];
     let named = units.into_iter().find(|(words, _)| has_word(name, words));

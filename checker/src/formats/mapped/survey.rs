@@ -2,8 +2,7 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::doubt::Doubt;
-use super::durations::Scales;
+use super::durations::{Sample, Scales};
 use super::names;
 use super::paths::{Cell, Paths, ROOT, Side, datum_at, for_each_entry};
 use super::source::{RELEVANT, Source};
@@ -14,8 +13,7 @@ use crate::formats::marks::{Meaning, Signal, is_zero, known_function};
 use crate::formats::record::parse_function;
 use crate::formats::scan::{Datum, Scanner};
 use crate::formats::values::spelling;
-use crate::history::access::has_sessions;
-use crate::history::{Function, History};
+use crate::history::Function;
 
 /// The number of records that decide between events and operations.
 const SAMPLE: usize = 100;
@@ -101,13 +99,13 @@ pub(super) struct Classifier {
     /// The function that each process invoked last.
     invoked: FxHashMap<String, Function>,
     is_first: bool,
-    about_unit: Option<Doubt>,
+    pub scales: Scales,
 }
 
 impl Classifier {
     pub fn new(source: &Source, paths: &mut Paths, are_operations: bool) -> Self {
         let (mut invoking, mut seen, mut ends) = (None, 0, PossibleEnds::default());
-        let mut scales = Scales::default();
+        let mut times = Sample::default();
         // An error ends the sample. The survey meets a real one again.
         let _ = source.for_each(paths, &mut |paths, cells, line| {
             let invokes = |(path, datum): &&Cell| {
@@ -117,7 +115,7 @@ impl Classifier {
             };
             invoking = invoking.or(cells.iter().find(invokes).map(|cell| cell.0));
             ends.add(paths, cells);
-            scales.add(paths, cells, line);
+            times.add(paths, cells, line);
             seen += 1;
             if seen < SAMPLE {
                 Ok(())
@@ -126,7 +124,7 @@ impl Classifier {
             }
         });
         ends.apply(paths);
-        let about_unit = scales.apply(paths);
+        let scales = times.finish(paths).unwrap_or_default();
         let (all, options) = (&paths.all, paths.options);
         let mark = options
             .marks
@@ -154,13 +152,8 @@ impl Classifier {
             functions: FxHashMap::default(),
             invoked: FxHashMap::default(),
             is_first: true,
-            about_unit,
+            scales,
         }
-    }
-
-    /// Durations that are taken to be far too long make the operations of a process overlap.
-    pub fn doubt_unit(&self, history: &History) -> Option<Doubt> {
-        self.about_unit.clone().filter(|_| !has_sessions(history))
     }
 
     pub fn classify(&mut self, paths: &Paths, cells: &[Cell]) -> Kind {

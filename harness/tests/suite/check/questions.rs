@@ -619,3 +619,70 @@ fn transactions_under_different_keys_may_have_their_own_registers() {
         check(&[&table(&rows)], "h/0 --model multi-register", code, "");
     }
 }
+
+#[test]
+fn rounded_durations_neither_accuse_nor_hide() {
+    let sparse = String::from_iter((1..30).map(|n| format!("0,w,{n},{n}000000,3 ")));
+    for (names, rows, options, code) in [
+        ("start_ms,took_ms", "0,w,1,1,0 0,w,2,10,2 1,r,1,13,0", "", 0),
+        ("start_ms,took_ms", "0,w,1,1,0 0,w,2,10,2 1,r,1,14,0", "", 1),
+        (
+            "start_ms,took_ms",
+            "0,w,1,1,2 0,w,2,3,2 0,r,1,5,2",
+            "--expect sequential",
+            1,
+        ),
+        (
+            "start_ms,took_ms",
+            "0,w,1,1,0 0,w,2,5,9 0,r,1,6,0 1,r,1,9,0",
+            "",
+            0,
+        ),
+        (
+            "start_ms,took_s",
+            "0,w,1,1,5e-05 1,w,2,19,5e-05 2,r,1,40,5e-05",
+            "",
+            1,
+        ),
+        (
+            "start_s,took_milliseconds",
+            "0,w,1,0.101,5 1,w,2,0.202,5 2,r,1,0.303,5",
+            "",
+            1,
+        ),
+        (
+            "start,took_ms",
+            "0,w,1,0.101,5 0,w,2,0.202,5 1,r,1,0.303,5",
+            "",
+            2,
+        ),
+        ("start,took_ms", &format!("{sparse}1,r,28,29500000,3"), "", 2),
+    ] {
+        let (start, duration) = names.split_once(',').expect("two names");
+        let file = format!("client,op,value,{names} {rows}").replace(' ', "\n");
+        check(
+            &[&file],
+            &format!("h/0 --field start={start} --field duration={duration} {options}"),
+            code,
+            "",
+        );
+    }
+    let starts = [101, 202, 303].map(|ms| format!("\"2026-03-05 10:00:00,{ms}\""));
+    check_latency(starts.each_ref().map(String::as_str), 5, 1, "");
+}
+
+#[test]
+fn a_register_is_requested_by_a_name_or_a_number() {
+    for (rows, code) in [
+        (r#"get a {"a":7}"#, 0),
+        ("get [1,2] [5,6]", 0),
+        ("get [1,2] [6,5]", 1),
+        (r#"delete 1 / get  {"2":6,"a":7}"#, 0),
+        (r#"delete 2 / get  {"2":6,"a":7}"#, 1),
+    ] {
+        let file = table(&format!(
+            r#"op value output / put {{"1":5,"2":6,"a":7}} / {rows}"#
+        ));
+        check(&[&file], "h/0 --model multi-register --nil-read absent", code, "");
+    }
+}

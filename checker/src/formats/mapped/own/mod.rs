@@ -82,7 +82,7 @@ pub(super) fn read(
         pass.reader.fields().number(path.text.as_bytes());
     }
     pass.reader.fields().require_paths()?;
-    let mut raw = pass.reader.finish()?;
+    let mut raw = pass.reader.finish(&pass.classifier.scales)?;
     restore(&mut raw, &pass.contents)?;
     let initial = source.initial.map(|(path, _)| {
         let problem = format!(
@@ -101,7 +101,8 @@ pub(super) fn read(
         .next()
         .or(initial)
         .or(pass.audit.into_doubt(&paths))
-        .or_else(|| pass.classifier.doubt_unit(&raw.sequenced.history));
+        .or(raw.mapped.doubt)
+        .or(pass.classifier.scales.if_invalid);
     Ok(raw)
 }
 
