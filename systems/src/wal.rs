@@ -157,10 +157,11 @@ fn read_frame(bytes: &[u8]) -> Option<(Lsn, &[u8])> {
 /// Whether a valid frame with a later position starts at any byte. Frames of one write have nearby positions, so
 /// distant ones are coincidences; skipping them keeps the scan fast.
 fn any_frame(bytes: &[u8], after: Lsn) -> bool {
-    const NEAR: u64 = 1 << 24;
+    // Before the first frame, the segment may begin at any position that a log can reach.
+    let near: u64 = if after == Lsn(0) { 1 << 40 } else { 1 << 24 };
     (0..bytes.len().saturating_sub(HEADER_BYTES - 1)).any(|start| {
         let position = u64::from_le_bytes(bytes[start..start + 8].try_into().expect("eight bytes"));
-        position > after.0 && position - after.0 < NEAR && read_frame(&bytes[start..]).is_some()
+        position > after.0 && position - after.0 < near && read_frame(&bytes[start..]).is_some()
     })
 }
 
@@ -215,6 +216,15 @@ mod tests {
                 "byte {byte}"
             );
         }
+    }
+
+    #[test]
+    fn corruption_of_a_segments_first_record_is_an_error_at_any_position() {
+        let mut bytes = Vec::new();
+        encode(Lsn(1 << 30), b"one", &mut bytes);
+        encode(Lsn((1 << 30) + 1), b"two", &mut bytes);
+        bytes[HEADER_BYTES] ^= 0x10;
+        assert!(scan(&bytes, true).is_err());
     }
 
     #[test]

@@ -114,6 +114,13 @@ impl<Tag> Connections<Tag> {
         self.ended.drain(..)
     }
 
+    /// Whether a lane has an open request to a node.
+    pub fn is_waiting(&self, lane: u64, place: u16) -> bool {
+        self.by_place
+            .get(&(lane, place))
+            .is_some_and(|index| self.connections[*index].open.is_some())
+    }
+
     /// Sends a request. Requests from one lane to one node must not overlap.
     ///
     /// # Panics

@@ -28,6 +28,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The first lane for membership requests, above those of all clients.
 const FIRST_LANE: u64 = 1 << 48;
+const REPAIR_LANE: u64 = FIRST_LANE - 1;
 
 /// How often to check for missing members after all faults are healed.
 const REPAIR_INTERVAL: Duration = Duration::from_millis(500);
@@ -74,9 +75,11 @@ impl MembershipRepair {
             .members()
             .into_iter()
             .find(|member| !voters.contains(member));
-        if let (Some(missing), Some(address)) = (missing, nodes.http_address(asked)) {
+        if let (Some(missing), Some(address)) = (missing, nodes.http_address(asked))
+            && !connections.is_waiting(REPAIR_LANE, asked.0)
+        {
             let join = OutgoingRequest {
-                lane: FIRST_LANE - 1,
+                lane: REPAIR_LANE,
                 place: asked.0,
                 address,
                 bytes: request::reconfigure(Reconfigure::Join(NodeId(missing.0))),

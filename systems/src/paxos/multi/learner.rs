@@ -157,7 +157,7 @@ impl Paxos {
     }
 
     /// A node that comes back with another disk has not promised anything yet.
-    fn forget_promises_of_other_disks(&mut self, next: &Config) {
+    pub(super) fn forget_promises_of_other_disks(&mut self, next: &Config) {
         let known = &self.configs.latest().1.disks;
         let changed = next
             .disks

@@ -91,7 +91,10 @@ impl Paxos {
             return;
         };
         cx.snapshot(bytes.clone());
-        (self.machine, self.configs) = contents.restore();
+        let (machine, configs) = contents.restore();
+        self.forget_promises_of_other_disks(configs.latest().1);
+        (self.machine, self.configs) = (machine, configs);
+        self.confirm_anew();
         self.image = Some(SnapshotImage {
             last,
             bytes: bytes.into(),

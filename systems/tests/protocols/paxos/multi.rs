@@ -293,6 +293,61 @@ fn read_is_confirmed_by_the_current_membership() {
 }
 
 #[test]
+fn read_is_confirmed_by_the_membership_in_a_snapshot() {
+    let settings = [
+        ("alpha", "1"),
+        ("catch-up-lag", "0"),
+        ("reads", "quorum"),
+        ("snapshot-every", "20"),
+        ("snapshot-keep", "0"),
+    ];
+    let mut bed = led_by(1, &settings);
+    for change in [Reconfigure::Leave(NodeId(2)), Reconfigure::Join(NodeId(4))] {
+        change_members(&mut bed, &[1, 2, 3, 4], change, 4);
+    }
+    let elect = |bed: &mut Log, node, voter| {
+        for _ in 0..3 {
+            if bed.replica(node).leading_ballot().is_none() {
+                bed.packets.clear();
+                bed.fire(node, Timer::Election);
+                bed.deliver(node, voter);
+                bed.deliver(voter, node);
+            }
+        }
+        assert!(bed.replica(node).leading_ballot().is_some());
+    };
+    // n1 restarts with the initial membership, and the removed n2 gets a snapshot with the new one.
+    bed.restart(1);
+    elect(&mut bed, 3, 4);
+    bed.settle(&[3, 4]);
+    for value in bed.replica(3).status().applied..20 {
+        bed.write(3, "y", value as i64);
+        bed.settle(&[3, 4]);
+    }
+    bed.packets = vec![(
+        2,
+        3,
+        Message::Fetch {
+            from: 1,
+            snapshot: None,
+        },
+    )];
+    bed.settle(&[2, 3]);
+    // n1 has promises from a quorum of both memberships, but is then replaced.
+    elect(&mut bed, 1, 3);
+    elect(&mut bed, 3, 4);
+    let write = bed.write(3, "x", 1);
+    bed.settle(&[3, 4]);
+    assert!(matches!(bed.answer(write), Some(Ok(_))));
+    bed.packets.clear();
+    let read = bed.read(1, "x");
+    bed.fire(1, Timer::Heartbeat);
+    bed.settle(&[1, 2]);
+    assert_eq!(bed.replica(1).status().applied, 20, "caught up from n2");
+    assert_ne!(bed.value(read), Some(Value::Nil));
+}
+
+#[test]
 fn lease_read_waits_for_slots_chosen_out_of_order() {
     let mut bed = led_by(1, &[("reads", "replicas")]);
     let proposals = |message: &Message| matches!(message, Message::Accept { .. } | Message::Accepted { .. });
