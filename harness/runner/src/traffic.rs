@@ -1,4 +1,7 @@
 //! Uneven traffic for an external system: bursts, batches for pipelines, and deletes before maintenance.
+//!
+//! With bursts, reads replace some updates of registers, lists and sets in one phase of four. If deletes are on, they do so in
+//! another.
 
 use perjury_checker::{Function, Value};
 use perjury_nemesis::stream;

@@ -4,6 +4,9 @@
 //!  follower ─┤ down                     ├── catches up ──────
 //!  others   ─────── write ──────┤ down ├─────────────────────
 //! ```
+//!
+//! The others restart in every second round, and never with a `--target` such as `one` or `minority`. If no leader is known, any
+//! node can be the follower. Other nemeses run meanwhile, and `--interval` applies only to them.
 
 use std::ops::Range;
 

@@ -1,4 +1,6 @@
 //! One restart. Only its logs go to a file, because few restarts are kept.
+//!
+//! A restart that is not recorded skips its fsyncs, which saves time and makes no difference to a kill.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -1,4 +1,7 @@
 //! The evidence that the images of a recording hold all of the system's state. On a wrong image, a correct system fails too.
+//!
+//! The system must recover from the last image before the search, and again after a failure, once that image is as old as the one
+//! that failed.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,6 @@
 //! Sends some writes of a register workload to fresh keys. Each is written once, so no later write can hide its loss.
+//!
+//! They get about half of the writes near a fault, and a tenth of the others.
 
 pub(crate) mod trial;
 

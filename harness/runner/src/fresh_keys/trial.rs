@@ -2,6 +2,8 @@
 //!
 //! A store with a fixed set of keys may reject other keys, ignore their writes, map them to one of its own, or crash. A bug can
 //! look the same, so the trial compares: keys are fixed only if the first two never work while an ordinary key does.
+//!
+//! If ordinary keys fail too, the trial waits for the end of the outage, for at least 30 s.
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -1,4 +1,7 @@
 //! HTTP/1 and S3: pairs responses with requests. The relay writes injected errors itself.
+//!
+//! Both errors leave the outcome unknown. For 504, see RFC 9110, section 15.6.5. By "Amazon S3 Error Best Practices", a GET may
+//! return the old or the new value after a PUT got `500 InternalError`.
 
 mod body;
 mod naming;

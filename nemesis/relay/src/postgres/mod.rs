@@ -2,6 +2,9 @@
 //!
 //! To fail a statement, the relay sends one that the server rejects, and replaces the error. The server itself then aborts the
 //! transaction and skips the rest of the pipeline.
+//!
+//! The errors are those of PostgreSQL's `ProcessInterrupts`. There is none after a statement: as `SyncRepWaitForLSN` explains, it
+//! would imply that the transaction aborted.
 
 mod lexer;
 mod naming;

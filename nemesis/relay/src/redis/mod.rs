@@ -1,6 +1,9 @@
 //! Redis: pairs replies with commands.
 //!
 //! To fail a command, the relay sends one that changes the session as a rejection does, and replaces the reply.
+//!
+//! The errors follow Redis's `processCommand`, `rejectCommand` and `execCommandAbort`. A busy server rejects a command only before
+//! running it, and still accepts `MULTI`, `DISCARD`, `WATCH` and `UNWATCH`.
 
 mod naming;
 mod resp;

@@ -8,6 +8,9 @@
 //! | `base.ID` | pages of a file of the base image; see [`Base`] |
 //!
 //! When the ring is full, its oldest segment is folded into the base. That equals a `sync` at the segment's end.
+//!
+//! A fold also makes durable the pages that a failed fsync dropped. The base's pages take at most as much space as the data. The
+//! supervisor's memory grows with the number of existing files, but not with their data, their holes or deleted files.
 
 use std::borrow::Cow;
 use std::fs::{self, File};

@@ -1,4 +1,8 @@
 //! Loads a recording, and keeps the periods whose journals agree with the real directory.
+//!
+//! At each stop, they must agree in names, links, content, modes and `user` attributes. A mount has no images if they do not, or if
+//! its supervisor was killed. The time between two mounts has none if the directory changed meanwhile. With writes through `mmap`,
+//! the time from a `sync` or `syncfs` to the next stop has none, because these calls do not wait for FUSE to get the pages.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;

@@ -1,4 +1,8 @@
 //! What the disk does only while it is recorded.
+//!
+//! A kill keeps the page cache, which can be ahead of the journal. A mount therefore has no images of kills if a file was changed
+//! through a shared mapping, or shortened while it had one. Nor has the time in which an overwrite of a file that is open for
+//! reading may have been on its way here: since the last operation of that thread or on that file, for at most a second.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -12,7 +12,7 @@ use rangemap::RangeSet;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// The size at which the recording of a disk ends. `docs/concepts/disk.md` states it.
+/// The size at which the recording of a disk ends. `docs/reference/limits.md` states it.
 pub(super) const MAX_BYTES: u64 = 256 << 20;
 
 pub(super) const LATEST: &str = "latest";
