@@ -1,5 +1,7 @@
 //! Reports a violation while the test still runs, and shortens a test whose length was not given. It has a thread of its own,
 //! so that it cannot delay the clients.
+//!
+//! A shortened test ends at the next recovery, and is never valid.
 
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, OnceLock};

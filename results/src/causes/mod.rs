@@ -1,4 +1,8 @@
 //! Hints at the cause of a violation. They are derived when a report is written, and never affect the verdict.
+//!
+//! Bad and good operations are compared by responding node, by the faults within three seconds and by the log lines within one.
+//! Lost writes and stale reads of registers, sets and lists are counted over the whole history. For other anomalies, only the saved
+//! counterexamples count, which is rarely enough.
 
 mod contrast;
 mod crash;

@@ -1,5 +1,8 @@
 //! The index beside a log, such as `n1.times`. Each line has the log's length in bytes, and the time at which that length was
 //! first seen, in nanoseconds on the history's clock. Times during the startup are negative.
+//!
+//! Lengths are checked every 2 ms, a new log is noticed within 50 ms, and remote hosts send their output every 10 ms. Without an
+//! index, the report selects lines by key and value alone, and merges the logs by their own timestamps.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};

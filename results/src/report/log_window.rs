@@ -1,4 +1,7 @@
 //! The log lines beside a counterexample, with its operations and the faults as landmarks.
+//!
+//! The window covers the counterexample, the second before it and a quarter of a second after it. Keys and values are matched as
+//! text, so an index that equals a value matches too.
 
 use perjury_checker::{Operation, Witness};
 

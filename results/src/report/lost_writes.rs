@@ -1,4 +1,7 @@
 //! The plot of lost writes by acknowledgement time, with a row for each node that acknowledged writes.
+//!
+//! Red marks are lost writes. Amber ones are also missing from every final read, but the checker stopped before them, or a replica
+//! may still have been catching up.
 
 use std::collections::{BTreeMap, BTreeSet};
 

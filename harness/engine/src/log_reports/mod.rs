@@ -1,4 +1,7 @@
 //! Finds the panics, tracebacks and sanitizer reports in a log. Every run does this, so only lines with certain words are decoded.
+//!
+//! Reports with the same source line are counted together. A connection error, or a panic while a fault allowed the node to fail,
+//! is named as a run's first panic only if there is nothing else.
 
 #[cfg(test)]
 mod tests;

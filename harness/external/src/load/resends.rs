@@ -3,6 +3,9 @@
 //! The first success is the result. The operation has definitely failed only if every attempt has. All attempts share the request
 //! timeout, so the runner sees a single request. That is too short for a restart, so a few operations that have ended are also
 //! sent again after one. Their responses change no result.
+//!
+//! A resend goes to a random node. If the guarantee holds per session, attempts stay on their connection, never overlap and never
+//! span a restart.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};

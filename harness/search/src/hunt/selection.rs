@@ -1,5 +1,8 @@
 //! Selects the next run of a hunt: the schedule that is due, with the parts that were tried least, or a variation of a run that
 //! reached something new.
+//!
+//! Of several shards, only the first has the opening runs. For a service on a store, about half of the later runs have faults at
+//! requests, and every second of those only closes connections. Its clients wait 5 s, to see the result of the service's own retries.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
 //! Adds up the runs of a hunt on real clusters.
+//!
+//! A run is deleted if the hunt already has its failure with the same families of faults or fewer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
