@@ -6,6 +6,8 @@
 //! disk. Afterwards the [`RunFolder`] is loaded as [`Evidence`], the only input of the HTML [`report`], the [`junit`] file,
 //! the [`console`] summary and the [`github`] output. Reports can therefore be regenerated at any time, even if the control
 //! node was killed.
+//!
+//! `logs` selects a counterexample's log lines by the times at which each log grew.
 
 mod agreement;
 mod archive;

@@ -1,4 +1,4 @@
-//! Prints the balance and key movement of the consistent-hash ring, as the table in `docs/concepts/quorums.md`.
+//! Prints the balance and key movement of the consistent-hash ring, as cited in `docs/concepts/quorums.md`.
 
 use perjury_systems::replica::NodeId;
 use perjury_systems::ring::measure::{balance, moved_share};

@@ -4,6 +4,14 @@
 //!
 //! A run records [`Observations`] and excuses nothing. [`decide`] turns them and the checkers' findings into a [`Summary`], by
 //! the tables in `rules.rs` and `requirements.rs`. Its stored form is the [`VerdictRecord`]. No other crate can make or change either.
+//!
+//! If the test goes on after a failure, also on another cluster, the failure is an `Incident`. It counts unless a rule covers it. An
+//! excused failure is stored with its kind and counterexample. A `Finding` has no kind, so `verdict.json` stores the kinds beside it.
+//!
+//! - `data` and `output` turn the recorded responses of data checks, and the recorded log lines, into findings.
+//! - `responses` checks whether a violation rests on an unusual response.
+//! - `failure_kinds` says how a known failure counts in a hunt, and checks past its known anomalies. The run itself is still invalid.
+//! - `regression` says which runs of a regression file count, and how many must pass.
 
 mod availability;
 mod checked;

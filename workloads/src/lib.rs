@@ -4,6 +4,14 @@
 //!
 //! A [`Workload`] generates one [`Call`] after another and performs no I/O. The environment maps each call to a request.
 //! To add a workload, write one file that implements the trait, and add a row to [`CATALOGUE`].
+//!
+//! - A model's workload has `Rounds`: an opening in the start phase, and then simultaneous calls. The names of its operations imply
+//!   nothing, so the runner asks `Workload::updates` which ones write.
+//! - `table` has `Steps`, one in flight at a time. Its model fits each step to the state while the test runs, and checks the history
+//!   afterwards.
+//! - `scan` expands ranges into single keys for the checker.
+//!
+//! Load options that change the operations, such as cold keys and deletes, also belong here.
 
 mod common;
 #[cfg(test)]

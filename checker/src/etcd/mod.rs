@@ -4,6 +4,8 @@
 //! requests, so the check replays them without a search. Only the *gaps*, the revisions that no acknowledged transaction
 //! created, leave a choice. A first replay lets anything happen in them. A search then assigns a request to each gap, and a
 //! report is valid only if that succeeds.
+//!
+//! These reports have a checker of their own because a history cannot hold the store's revision.
 
 mod gaps;
 mod log;

@@ -18,6 +18,8 @@
 //!
 //! [`open`] also translates the conventions of other recorders, and reports what it had to infer. An unused field that could
 //! change the verdict is an error. [`open_with`] accepts a mapping for other layouts, and lists the fields that it did not use.
+//!
+//! Events in Jepsen's form are read in one pass. Other layouts need a survey of the whole file first.
 
 mod audit;
 mod clock;

@@ -6,6 +6,15 @@
 //! [`StoredRun`]. It has two steps, which `replay` and `probe` call separately: [`plan`] turns the spec into the
 //! [`TestRecord`](perjury_results::TestRecord) that is stored as `test.json`, and [`execute`] runs a record. Progress goes to
 //! [`Events`]; nothing here prints.
+//!
+//! Real clusters share one `event_loop`. Meanwhile, `early_warning` checks the history and may shorten the plan, and `log_watcher`
+//! records when each log grew. `test.json` stores the spec, from which the rerun command is generated.
+//!
+//! # Crash states
+//!
+//! With `--crash-states`, the run is a *recording*: its disks keep their journals, and its runner can give a `Checkpoint` for any
+//! instant. `crash_states` asks `perjury_disk::instants` for crash states, and has the environment restart on each image. A restart
+//! is a run like any other, whose runner resumes from the checkpoint.
 
 pub mod cargo_test;
 pub mod checks;

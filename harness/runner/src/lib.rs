@@ -15,6 +15,11 @@
 //! }
 //! let summary = runner.finish().summarize(&perjury_checker::Options::default());
 //! ```
+//!
+//! - `fresh_keys` redirects some writes to fresh keys. A trial before the history shows whether the system can store them. If
+//!   anything goes wrong in that trial, its operations join the history.
+//! - `traffic.rs` decides when operations begin, for bursts and pipelines.
+//! - `runner/recovery.rs` and `runner/comparison.rs` define what shows recovery.
 
 mod availability;
 mod baseline;

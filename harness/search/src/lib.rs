@@ -5,6 +5,11 @@
 //!
 //! All generate [`TestSpec`](perjury_engine::TestSpec)s, which the caller's [`Launcher`] runs. Progress goes to the caller as
 //! events; nothing here prints.
+//!
+//! The command line's launcher runs each cluster in a child process, so that clusters share no state. That of `perjury::Test` uses
+//! threads, because the user's client cannot move to another process.
+//!
+//! `hunt/selection.rs` chooses the parts of each run by the coverage so far, and `hunt/choices` turns them into a spec.
 
 mod files;
 mod hidden;

@@ -2,6 +2,13 @@
 //! and delays the links between them, and [`remote`] does both on other hosts.
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
+//!
+//! A node's supervisor serves its disk (`host/disk`), and journals each operation on the machine's monotonic clock. Only
+//! `perjury_disk::crash` knows what is durable: a power failure applies the difference between two of its images. Commands join the
+//! mount through `host/disk_users`. `tests/disk` compares the disk with a native folder and with real file systems.
+//!
+//! The supervisor also reports the failpoints that its tracer and its disk see, and stops a thread when a trigger says so. The control
+//! node makes every choice. Requests to a store are the failpoints of a relay process beside each caller (`net/store_relay.rs`).
 
 pub mod host;
 pub mod net;

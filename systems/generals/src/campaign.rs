@@ -1,4 +1,7 @@
 //! Runs many agreements, over the possible sets of traitors and their strategies, and shrinks any counterexample.
+//!
+//! With one traitor among at most five generals, it tries every combination of orders and omissions. For all sizes, it tries every set
+//! of traitors with every strategy, then random ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 

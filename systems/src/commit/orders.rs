@@ -6,6 +6,8 @@
 //!
 //! **Transactional messages** (RocketMQ): the broker first stores the event as a half message, hidden from consumers.
 //! The local transaction then decides its fate, and the broker checks back if it receives no decision.
+//!
+//! Delivery is at least once. Consumers deduplicate by recording each event's ID atomically with its effect.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! The coordinator: the node that receives a client's read or write and collects its quorum.
+//!
+//! A write first queries replicas for the latest version, to choose a higher one. With W + R > N it waits for R responses, which must
+//! include the last completed write. Otherwise even R responses would not guarantee that, so it waits for the smaller of W and R.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,13 @@
 //! The invariants that correct replicas keep whatever the Byzantine nodes do (Castro and Liskov 2002, §4.3 to §4.5).
 //! They need only traces, so they are also checked for real processes.
+//!
+//! - B-I1: At most one batch is prepared per sequence number and view.
+//! - B-I2: All replicas execute the same batch at a sequence number.
+//! - B-I3: They reach the same state.
+//! - B-I4: A request takes effect at most once.
+//! - B-I5: A committed batch survives view changes.
+//! - B-I6: A batch is executed only after a quorum has prepared it.
+//! - B-I7: A checkpoint is stable only if a quorum has it.
 
 use std::collections::BTreeMap;
 

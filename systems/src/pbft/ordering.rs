@@ -1,4 +1,4 @@
-//! The normal case: pre-prepare, prepare and commit (Castro and Liskov 2002, §4.3).
+//! The normal case: pre-prepare, prepare and commit (Castro and Liskov 2002, §4.3). Reads are ordered like writes.
 
 use super::crypto::{Digest, mac};
 use super::marks::Place as Mark;

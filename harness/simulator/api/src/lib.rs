@@ -38,6 +38,13 @@
 //!
 //! - `PERJURY_SEED`: makes [`Simulation::hunt`] run only this seed. A failed test prints the command.
 //! - `PERJURY_STORE`: the folder that runs are kept in, by default `target/perjury`.
+//!
+//! # Limits of a hunt
+//!
+//! - Seeds 0 to 3 run first, to collect the kinds of messages. They can also fail the hunt.
+//! - A valid verdict needs enough successful operations in a tenth of the runs of each workload, varied setting and common cluster size.
+//! - It is an error if a run produces five million outputs or takes about 2 GiB more memory.
+//! - `trace.txt`, next to the report, has the last 200,000 events.
 
 #[cfg(feature = "tokio")]
 mod asynchronous;

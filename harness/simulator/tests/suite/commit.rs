@@ -54,7 +54,7 @@ fn swarm_runs_are_deterministic() {
     }
 }
 
-/// Prints the costs of each scheme. `docs/concepts/atomic-commit.md` has the command and part of the table.
+/// Prints the costs of each scheme. `docs/concepts/atomic-commit.md` has the command and some of the figures.
 #[test]
 #[ignore = "a measurement, which takes minutes"]
 fn measure_scheme_costs_and_violations() {

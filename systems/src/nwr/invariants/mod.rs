@@ -13,6 +13,13 @@
 //! | H-I8 | a replica serves only requests of its own view |
 //!
 //! [`RecordedSteps`] checks the invariants that need only traces, so it also works for real processes.
+//!
+//! Mutants also cite four properties of the ring, whose violations are detected indirectly:
+//!
+//! - H-I2: a membership change moves only the keys of the node that joins or leaves.
+//! - H-I4: load is balanced.
+//! - H-I6: a hash that equals a token belongs to that token.
+//! - H-I7: acknowledged writes survive a membership change.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

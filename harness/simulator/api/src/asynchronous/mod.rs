@@ -1,4 +1,6 @@
 //! Nodes that are written for Tokio.
+//!
+//! An `AsyncProtocol` becomes a `Protocol` with a paused runtime per node. The tests of this feature are in `examples/libraries`.
 
 mod context;
 #[cfg(all(

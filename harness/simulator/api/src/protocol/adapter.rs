@@ -1,4 +1,6 @@
 //! Runs a [`Protocol`] as a [`Replica`], so that the simulator of the bundled systems runs it too.
+//!
+//! With this adapter there is only one simulator, and mutants, snapshots and sessions stay out of the public API.
 
 use std::collections::BTreeMap;
 use std::fmt;
