@@ -27,7 +27,7 @@ runs:
         cd "$GITHUB_ACTION_PATH"
         # Hash only the crates: with `uses: ./`, this directory also holds downloaded shards and stored runs.
         crates="checker harness nemesis results systems verdict workloads"
-        sources=$(find Cargo.toml Cargo.lock $crates -type f ! -name '*.md' \( -name 'Cargo.*' -o -path '*/src/*' -o -path '*/assets/*' -o -path '*/templates/*' -o -path '*/schemas/*' \) \
+        sources=$(find Cargo.toml Cargo.lock $crates -type f ! -name '*.md' \( -name 'Cargo.*' -o -name '*.toml' -o -path '*/src/*' -o -path '*/assets/*' -o -path '*/templates/*' -o -path '*/schemas/*' \) \
           ! -path 'results/runs/*' -print0 | LC_ALL=C sort -z | xargs -0 cat | git hash-object --stdin)
         echo "folder=$RUNNER_TEMP/perjury-$sources" >> "$GITHUB_OUTPUT"
         echo "key=perjury-$RUNNER_OS-$RUNNER_ARCH-$sources" >> "$GITHUB_OUTPUT"

@@ -14,7 +14,9 @@ jobs:
         parts:
           - tests
           - disk rates conformance systems engines hosts unprivileged overloaded
+          - sweep responses relay images
           - manual builds
+          - package
           - libraries
     runs-on: ubuntu-24.04
     # The script installs Debian's packages as root, and its tests create namespaces and FUSE mounts.
