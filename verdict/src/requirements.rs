@@ -160,7 +160,7 @@ pub(crate) static REQUIREMENTS: [Requirement; 12] = [
         },
     },
     Requirement {
-        needs: "No function, and no follower's writes, ended with a series of new server errors.",
+        needs: "No function, and no follower's writes, ended with a series of new server errors. For `release`, any indeterminate error counts.",
         gap: GapKind::LastingErrors,
         needs_complete_run: true,
         missing: |run| {
@@ -173,7 +173,10 @@ pub(crate) static REQUIREMENTS: [Requirement; 12] = [
                     let own = requests.exchanges.iter().filter(|one| one.f.as_ref() == Some(f));
                     let last = own
                         .max_by_key(|one| one.last_at)
-                        .filter(|one| one.may_be_server_error())?;
+                        // No load or limit explains a lock that cannot be released.
+                        .filter(|one| {
+                            one.may_be_server_error() || f == "release" && one.ending == Ending::Info
+                        })?;
                     Some(format!(
                         "{f} stopped succeeding, although other operations went on: {}",
                         last.error
@@ -211,7 +214,7 @@ pub(crate) static REQUIREMENTS: [Requirement; 12] = [
         },
     },
     Requirement {
-        needs: "Idempotent operations were resent, and some of them after a restart if there was one.",
+        needs: "Idempotent operations were resent, and some of them after a restart if the main phase had one.",
         gap: GapKind::NoResends,
         needs_complete_run: true,
         missing: |run| {

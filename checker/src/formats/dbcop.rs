@@ -16,8 +16,9 @@ use super::FormatError;
 use super::maps::count_lines;
 use super::scan::{Datum, Notation, ScanError, Scanner};
 use super::sessions::{Sessions, Step, Transaction, number};
-use super::values::{Values, elements, entries, entry, spelling};
+use super::values::{Values, entries, entry, spelling};
 use crate::history::Value;
+use crate::history::access::elements_of;
 
 /// Whether a text begins like dbcop's JSON.
 pub(super) fn is_json(text: &str) -> bool {
@@ -138,7 +139,7 @@ impl Reader {
             let scalars = !matches!(key, Value::List(_)) && !matches!(value, Value::List(_));
             scalars.then_some(Step { write, key, value })
         };
-        if let [Value::Text(name), key, value] = elements(event) {
+        if let [Value::Text(name), key, value] = elements_of(event) {
             let write = ["r", "w"].iter().position(|known| *known == &**name)? == 1;
             return Some((step(write, key, value)?, true));
         }
@@ -153,14 +154,14 @@ impl Reader {
                 *success,
             ));
         }
-        let (name, fields) = entries(event).next().filter(|_| elements(event).len() == 1)?;
+        let (name, fields) = entries(event).next().filter(|_| elements_of(event).len() == 1)?;
         let write = ["Read", "Write"].iter().position(|known| *known == name)? == 1;
         self.note_unused(fields, &["variable", "version"]);
         // A missing version is null, unless another field may be meant.
         let version = entries(fields)
             .find(|(name, _)| *name == "version")
             .map(|(_, version)| version);
-        let version = version.or((!write && elements(fields).len() == 1).then_some(&Value::Nil))?;
+        let version = version.or((!write && elements_of(fields).len() == 1).then_some(&Value::Nil))?;
         Some((step(write, entry(fields, "variable")?, version)?, true))
     }
 

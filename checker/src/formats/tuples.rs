@@ -14,7 +14,8 @@ use rustc_hash::FxHashMap;
 
 use super::FormatError;
 use super::order::OrderedHistory;
-use super::values::{elements, entries, entry, to_text};
+use super::values::{entries, entry, to_text};
+use crate::history::access::elements_of;
 use crate::history::{Function, History, Operation, Outcome, Value};
 
 /// Where a history records its keys.
@@ -69,7 +70,7 @@ fn drop_repeated_key(operation: &mut Operation) {
         return;
     }
     for value in [&mut operation.argument, &mut operation.completion.value] {
-        if let [key, swap @ ..] = elements(value)
+        if let [key, swap @ ..] = elements_of(value)
             && swap.len() == 2
             && operation.key.as_deref() == Some(&to_text(key))
         {
@@ -102,7 +103,7 @@ fn respell(operations: &mut [Operation]) -> bool {
 /// Converts another spelling of the key to `[key value]` pairs, or returns `None` if the operation uses none.
 fn as_tuple(operation: &Operation) -> Option<Operation> {
     let pair = |key: &Value, value: Value| Value::from(vec![key.clone(), value]);
-    let respelled = |value: &Value| match elements(value) {
+    let respelled = |value: &Value| match elements_of(value) {
         all if entries(value)
             .filter(|(name, _)| matches!(*name, "key" | "value"))
             .count()

@@ -8,6 +8,7 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::scan::{Datum, ScanError, Scanner};
 use crate::history::Value;
+use crate::history::access::elements_of;
 
 const MAX_DEPTH: usize = 200;
 const TOO_DEEP: ScanError = ScanError::Malformed("the value is nested more than 200 levels deep");
@@ -235,18 +236,12 @@ pub(super) fn entry<'v>(map: &'v Value, wanted: &str) -> Option<&'v Value> {
 
 /// The named entries of a map that was read as a value.
 pub(super) fn entries(map: &Value) -> impl Iterator<Item = (&str, &Value)> {
-    elements(map).iter().filter_map(|pair| match elements(pair) {
-        [Value::Text(name), value] => Some((&**name, value)),
-        _ => None,
-    })
-}
-
-/// The elements of a list; other values have none.
-pub(super) fn elements(list: &Value) -> &[Value] {
-    match list {
-        Value::List(elements) => elements,
-        _ => &[],
-    }
+    elements_of(map)
+        .iter()
+        .filter_map(|pair| match elements_of(pair) {
+            [Value::Text(name), value] => Some((&**name, value)),
+            _ => None,
+        })
 }
 
 fn unescape(mut text: &[u8]) -> Result<Vec<u8>, ScanError> {

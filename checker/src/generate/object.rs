@@ -1,6 +1,7 @@
 //! The simulated objects: their initial states, and how they respond to requests.
 
 use super::Load;
+use crate::history::access::elements_of;
 use crate::history::{EventKind, Function, PRECONDITION_FAILED, Value};
 
 pub(super) const ACQUIRE: &str = "acquire";
@@ -133,7 +134,7 @@ impl SimulatedObject {
 
     /// The next value out of a queue or a stack.
     fn take_next(&mut self, load: Load) -> Response {
-        let held = elements(&self.state);
+        let held = elements_of(&self.state);
         let index = match load {
             Load::FifoQueue => 0,
             Load::Stack => held.len().saturating_sub(1),
@@ -224,10 +225,10 @@ pub(super) fn micro_op(function: &str, register: usize, value: Value) -> Value {
 
 /// Executes a transaction, and returns its steps with the read results filled in.
 fn apply_transaction(state: &mut Value, steps: &[Value]) -> Value {
-    let mut registers = elements(state).to_vec();
+    let mut registers = elements_of(state).to_vec();
     let mut response = Vec::with_capacity(steps.len());
     for step in steps {
-        let [Value::Text(function), Value::Text(name), value] = elements(step) else {
+        let [Value::Text(function), Value::Text(name), value] = elements_of(step) else {
             continue;
         };
         let register = name[1..].parse().unwrap_or(0);
@@ -242,20 +243,13 @@ fn apply_transaction(state: &mut Value, steps: &[Value]) -> Value {
     response.into()
 }
 
-pub(super) fn elements(list: &Value) -> &[Value] {
-    match list {
-        Value::List(list) => list,
-        _ => &[],
-    }
-}
-
 fn list_contains(list: &Value, element: &Value) -> bool {
-    elements(list).contains(element)
+    elements_of(list).contains(element)
 }
 
 /// A list with one more element.
 pub(super) fn with_element(list: &Value, element: &Value) -> Value {
-    elements(list)
+    elements_of(list)
         .iter()
         .chain([element])
         .cloned()
@@ -265,7 +259,7 @@ pub(super) fn with_element(list: &Value, element: &Value) -> Value {
 
 /// A list without some elements.
 fn without_elements(list: &Value, out: impl Fn(&Value) -> bool) -> Value {
-    let kept = elements(list).iter().filter(|element| !out(element));
+    let kept = elements_of(list).iter().filter(|element| !out(element));
     kept.cloned().collect::<Vec<_>>().into()
 }
 

@@ -5,6 +5,7 @@ use std::fmt;
 
 use crate::anomaly::undecided;
 use crate::budget::{Budget, Deadline, Spent};
+use crate::history::access::elements_of;
 use crate::history::{Event, EventKind, Function, History, Key, Moment, Operation, Outcome, Value};
 use crate::linearizability::{Proven, Watch};
 use crate::verdict::{Finding, Verdict, Witness};
@@ -103,13 +104,6 @@ impl fmt::Display for Amount {
     }
 }
 
-fn items(value: &Value) -> &[Value] {
-    match value {
-        Value::List(items) => items,
-        _ => &[],
-    }
-}
-
 /// The result of a read.
 struct Balances {
     accounts: Vec<(Value, Amount)>,
@@ -120,7 +114,7 @@ impl Balances {
     /// Parses `{account balance, …}`, `[balance …]` or `[[r account balance] …]`.
     fn of(value: &Value) -> Option<Self> {
         let Value::List(parts) = value else { return None };
-        let account = |(position, part): (i64, &Value)| match items(part) {
+        let account = |(position, part): (i64, &Value)| match elements_of(part) {
             [account, balance] => Some((account.clone(), Amount::of(balance)?)),
             [Value::Text(f), account, balance] if matches!(&**f, "r" | "read") => {
                 Some((account.clone(), Amount::of(balance)?))
@@ -143,13 +137,13 @@ enum Role {
 
 fn role_of(operation: &Operation) -> Role {
     let steps = match &operation.argument {
-        Value::Nil => items(&operation.completion.value),
-        argument => items(argument),
+        Value::Nil => elements_of(&operation.completion.value),
+        argument => elements_of(argument),
     };
     let named = |names: &'static [&'static str]| {
         let is_named =
             move |step: &&[Value]| matches!(step.first(), Some(Value::Text(f)) if names.contains(&&**f));
-        steps.iter().map(items).filter(is_named)
+        steps.iter().map(elements_of).filter(is_named)
     };
     let added = || {
         let amounts: Option<Vec<Amount>> = named(&["add"]).map(|step| Amount::of(step.get(2)?)).collect();
@@ -285,7 +279,7 @@ impl Bank {
             .collect::<BTreeSet<_>>()
             .len();
         // A read that lists the accounts it wants may leave some out on purpose.
-        let is_partial = |read: &Operation| (1..accounts).contains(&items(&read.argument).len());
+        let is_partial = |read: &Operation| (1..accounts).contains(&elements_of(&read.argument).len());
         let mut totals: BTreeMap<Amount, Vec<&Operation>> = BTreeMap::new();
         for (read, balances) in reads.iter().filter(|(read, _)| !is_partial(read)) {
             totals.entry(balances.total).or_default().push(read);

@@ -25,7 +25,7 @@ pub struct TryArgs {
     /// The same as --system.
     #[arg(value_name = "SYSTEM")]
     pub file: Option<String>,
-    /// Stop after this time.
+    /// Stop after this time, but not before the cluster has started.
     #[arg(long, short, visible_alias = "for", value_name = "TIME", value_parser = super::parse::seconds_or_duration)]
     pub time_limit: Option<std::time::Duration>,
     /// Number of nodes. Default: the number in the system file, or 3.

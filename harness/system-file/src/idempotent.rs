@@ -73,7 +73,7 @@ impl Validator<'_> {
             let modelled = self.system_file.modelled(name);
             for request in operation.variants() {
                 let is_ambiguous = modelled.map_or(AMBIGUOUS.contains(&&**name), |one| {
-                    !one.is_read() && !one.computed_arguments().any(|name| request.uses(name))
+                    !one.is_read() && !one.unique_arguments().any(|name| request.uses(name))
                 });
                 let what = if is_ambiguous
                     && !request.uses(REQUEST_ID)

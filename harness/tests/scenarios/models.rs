@@ -40,6 +40,8 @@ pub fn trials() -> Vec<Trial> {
         scenario("models::never-succeeds", &[Python], never_succeeds),
         scenario("models::built-in-workload", &[Python], built_in_workload),
         scenario("models::misleading-names", &[Python], misleading_names),
+        scenario("models::forgotten-ids", &[Python], forgotten_ids),
+        scenario("models::late-routes", &[Python], late_routes),
         scenario("models::driver", &[Python], driver),
         scenario("models::crash-states", &[Python, Fuse], crash_states),
         scenario("models::integrity", &[Python], integrity_under_load),
@@ -108,6 +110,43 @@ fn misleading_names(sandbox: &Sandbox) -> Result<(), Failed> {
     fs::write(sandbox.path("wallet.toml"), file)?;
     let test = TEST.replace("-t 2s", "-t 5s --nemesis kill --seed 1");
     sandbox.perjury(&test)?.expect(0, &["for the model wallet"])
+}
+
+const KILLS: &str =
+    "test --system inventory.toml -t 8s --nodes 1 --nemesis kill --interval 2s --seed 1 --request-timeout 5s";
+
+/// Objects sell out, and the service keeps its request IDs in memory.
+fn forgotten_ids(sandbox: &Sandbox) -> Result<(), Failed> {
+    sandbox.edit("inventory.toml", r"restock = \{.*", "")?;
+    sandbox.edit("inventory.toml", "restock = '.*", "")?;
+    sandbox.edit("inventory.toml", r"\[1, 2\]", "'1'")?;
+    sandbox.edit("inventory.toml", "\nrefused", "\nidempotent = 'buy'\nrefused")?;
+    sandbox.perjury(KILLS)?.expect(USAGE, &["needs .. request_id"])?;
+    sandbox.edit("inventory.toml", "/take", "/take/{{ request_id }}")?;
+    let cache = r#"
+IDS, apply = {}, handle
+def handle(db, path, body):
+    if len(path) < 3:
+        return apply(db, path, body)
+    return IDS.get(path[2]) or IDS.setdefault(path[2], apply(db, path, body))
+class Handler"#;
+    sandbox.edit("service.py", "class Handler", cache)?;
+    sandbox
+        .perjury(&TEST.replace("wallet.toml", "inventory.toml --nodes 1"))?
+        .expect(0, &[])?;
+    sandbox.perjury(KILLS)?.expect(1, &["stock"])
+}
+
+/// After a start, every path is unknown for a while.
+fn late_routes(sandbox: &Sandbox) -> Result<(), Failed> {
+    let routes = r#"
+CREATES, apply = [], handle
+def handle(db, path, body):
+    CREATES.extend([] if path else [body])
+    return apply(db, path, body) if len(CREATES) > 3 else (404, {"detail": "no route"})
+class Handler"#;
+    sandbox.edit("service.py", "class Handler", routes)?;
+    sandbox.perjury(KILLS)?.expect(2, &["unusual", "no route"])
 }
 
 /// Replaces the model and the requests.

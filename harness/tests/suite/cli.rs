@@ -598,3 +598,19 @@ fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks() {
         );
     }
 }
+
+#[test]
+fn a_bundled_system_rejects_a_plan_with_an_external_fault() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let plan = r#"{"steps":[{"at_ms":500,"id":1,"inject":{"kind":"external","target":{"nodes":["n1"]},
+        "action":{"power-failure":{"effect":"disk-lose-pages","seed":7}}}},{"at_ms":900,"id":1,"heal":true}]}"#;
+    std::fs::write(folder.path().join("plan.json"), plan).expect("it is written");
+    for environment in ["sim", "process"] {
+        let rejected = perjury(
+            folder.path(),
+            &["test", "--plan", "plan.json", "--env", environment],
+        );
+        assert_eq!(rejected.status.code(), Some(254));
+        assert!(text(&rejected.stderr).contains("needs a system file"));
+    }
+}

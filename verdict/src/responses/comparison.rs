@@ -278,10 +278,21 @@ impl<'a> Comparison<'a> {
     fn reference(&self, group: &Group<'_>, is_alternative: bool) -> Option<&Group<'a>> {
         let usual = self.usual(group.form, is_alternative)?;
         // A success has nothing in common with a "not found". And if an absent key has a default, no empty result is usual.
-        let found = self
-            .with_value(group)
-            .filter(|found| !group.form.is_error && (usual.form.is_error || found.probes > 0));
+        let found = self.with_value(group).filter(|found| match group.form.is_error {
+            true => self.rejects_creation(group.form),
+            false => usual.form.is_error || found.probes > 0,
+        });
         found.or(Some(usual))
+    }
+
+    /// Whether `create` got the same error, which is then not about an object.
+    fn rejects_creation(&self, form: &Form) -> bool {
+        let mut forms = self.groups.iter().map(|group| group.form);
+        forms.any(|other| {
+            other.f == "create"
+                && other.meaning == Meaning::Error
+                && (&other.status, &other.body) == (&form.status, &form.body)
+        })
     }
 
     /// Whether responses with this difference are known to mean what they seem to.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use minijinja::Value as Data;
 use minijinja::value::ValueKind;
-use perjury_checker::history::access::is_ok;
+use perjury_checker::history::access::{elements_of, is_ok};
 use perjury_checker::words::sanitize;
 use perjury_checker::{History, Value};
 
@@ -13,7 +13,7 @@ use crate::expression::Expression;
 use crate::model::Model;
 use crate::numbers::as_number;
 use crate::tokens::tokenize;
-use crate::values::{self, elements};
+use crate::values;
 
 impl Model {
     /// Describes a field of `returns` that no result has, which would match every empty value. Also returns the model without it.
@@ -45,7 +45,10 @@ impl Model {
 
     /// If arguments spell one fraction in two ways, as the versions 1.1 and 1.10 do, returns a model that keeps them apart.
     pub(crate) fn with_string_arguments(&self, history: &History) -> Option<Model> {
-        let arguments = history.operations.iter().flat_map(|one| elements(&one.argument));
+        let arguments = history
+            .operations
+            .iter()
+            .flat_map(|one| elements_of(&one.argument));
         let fractions = BTreeSet::from_iter(arguments.filter_map(|argument| match argument {
             Value::Text(text) if text.contains('.') && text.parse::<f64>().is_ok() => Some(&**text),
             _ => None,
@@ -69,7 +72,7 @@ impl Model {
         all: impl Iterator<Item = Value> + Clone,
     ) -> Option<&'v str> {
         fn names(result: &Value) -> Vec<&str> {
-            let table = values::fields(result).or_else(|| values::fields(elements(result).first()?));
+            let table = values::fields(result).or_else(|| values::fields(elements_of(result).first()?));
             table.into_iter().flatten().map(|(name, _)| name).collect()
         }
         names(result).into_iter().find(|name| {
@@ -78,7 +81,7 @@ impl Model {
                 .all(|word| word != *name)
                 && all
                     .clone()
-                    .all(|other| elements(&other).is_empty() || names(&other).contains(name))
+                    .all(|other| elements_of(&other).is_empty() || names(&other).contains(name))
                 && history
                     .operations
                     .iter()
@@ -162,7 +165,7 @@ impl Model {
 }
 
 fn is_permutation(expected: &Data, result: &Value) -> bool {
-    let mut left = Vec::from_iter(elements(result));
+    let mut left = Vec::from_iter(elements_of(result));
     let take = |item: Data| {
         left.iter()
             .position(|one| values::matches(&item, one))

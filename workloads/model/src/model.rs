@@ -1,8 +1,11 @@
 //! A parsed model, and what it says about one call in one state.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use minijinja::Value as Data;
 use perjury_checker::formats::parse_function;
 use perjury_checker::history::ACKNOWLEDGED;
+use perjury_checker::history::access::elements_of;
 use perjury_checker::words::{join_with_and, sanitize};
 use perjury_checker::{Function, Operation, Outcome, Value};
 use serde_json::Value as Json;
@@ -113,6 +116,27 @@ impl Definition {
         computed.map(|(name, _)| name.as_str())
     }
 
+    /// The names of the arguments that differ in every call, because they follow from `unique` alone.
+    pub fn unique_arguments(&self) -> impl Iterator<Item = &str> {
+        let is_unique = |expression: &Expression| {
+            let mut seen = BTreeSet::new();
+            // A remainder by a round number repeats among the large ones.
+            (0..100)
+                .chain((2..10).map(|exponent| 10_i64.pow(exponent)))
+                .all(|number| {
+                    let context = Data::from(BTreeMap::from([(UNIQUE, number)]));
+                    expression
+                        .evaluate(&context)
+                        .is_ok_and(|value| seen.insert(value.to_string()))
+                })
+        };
+        let unique = self
+            .arguments
+            .iter()
+            .filter(move |(_, one)| matches!(one, Argument::Computed(expression) if is_unique(expression)));
+        unique.map(|(name, _)| name.as_str())
+    }
+
     /// Whether a test can choose its arguments.
     pub fn has_values(&self) -> bool {
         !self
@@ -185,11 +209,7 @@ impl Definition {
                 }
             }
         };
-        self.arguments
-            .iter()
-            .zip(values::elements(value))
-            .map(bind)
-            .collect()
+        self.arguments.iter().zip(elements_of(value)).map(bind).collect()
     }
 
     /// What later calls can use of a successful one.
@@ -287,7 +307,7 @@ impl Model {
     pub(crate) fn invocation_of(&self, recorded: &Operation) -> Option<Invocation> {
         let operation = self.index_of(&recorded.f)?;
         let definition = &self.operations[operation];
-        let given = values::elements(&recorded.argument);
+        let given = elements_of(&recorded.argument);
         let mut pairs = definition.arguments.iter().zip(given);
         let is_misread = pairs.any(|((_, argument), value)| match (argument, value) {
             (Argument::Choices(all), Value::List(_)) => {

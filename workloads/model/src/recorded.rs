@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use minijinja::Value as Data;
 use perjury_checker::formats::OwnOperation;
-use perjury_checker::history::access::is_ok;
+use perjury_checker::history::access::{elements_of, is_ok};
 use perjury_checker::words::describe_call;
 use perjury_checker::{History, Outcome, Value};
 
 use crate::expression::Expression;
 use crate::model::{Argument, Definition, Model, RESULT};
 use crate::parse::root;
-use crate::values::{elements, from_history, to_history};
+use crate::values::{from_history, to_history};
 
 /// The arguments that depend only on an earlier call, with their positions.
 struct Derived<'m> {
@@ -106,7 +106,7 @@ impl Model {
                     .extend(evaluate(&optional));
             }
             for operation in &mut history.operations {
-                let mut given = elements(&operation.argument).to_vec();
+                let mut given = elements_of(&operation.argument).to_vec();
                 let matters =
                     operation.completion.outcome != Outcome::Fail || operation.precondition_failed();
                 if !matters

@@ -3,19 +3,13 @@
 use minijinja::Value as Data;
 use minijinja::value::ValueKind;
 use perjury_checker::Value;
+use perjury_checker::history::access::elements_of;
 use perjury_checker::words::sanitize;
 use serde_json::Value as Json;
 
 use crate::numbers;
 
 const MAX_SHOWN_CHARS: usize = 80;
-
-pub(crate) fn elements(value: &Value) -> &[Value] {
-    match value {
-        Value::List(elements) => elements,
-        _ => &[],
-    }
-}
 
 pub(crate) fn items(data: &Data) -> impl Iterator<Item = Data> {
     data.try_iter().into_iter().flatten()
@@ -74,7 +68,7 @@ fn parse_fraction(text: &str) -> Option<Data> {
 
 /// The entries of a value that was a table.
 pub(crate) fn fields(value: &Value) -> Option<Vec<(&str, &Value)>> {
-    let pairs = elements(value).iter().map(|pair| match elements(pair) {
+    let pairs = elements_of(value).iter().map(|pair| match elements_of(pair) {
         [Value::Text(name), value] => Some((&**name, value)),
         _ => None,
     });
@@ -142,7 +136,7 @@ pub(crate) fn matches(expected: &Data, result: &Value) -> bool {
                     .all(|(item, result)| matches(&item, result))
         }
         (ValueKind::Map, Value::List(pairs)) => {
-            let is_entry = |(key, value): &(Data, Data), pair| matches!(elements(pair), [a, b] if matches(key, a) && matches(value, b));
+            let is_entry = |(key, value): &(Data, Data), pair| matches!(elements_of(pair), [a, b] if matches(key, a) && matches(value, b));
             expected.len() == Some(pairs.len())
                 && entries(expected).zip(pairs.iter()).all(|(entry, likely)| {
                     is_entry(&entry, likely) || pairs.iter().any(|pair| is_entry(&entry, pair))

@@ -25,6 +25,9 @@ const KEYS: usize = 3;
 /// During a fault, an object gets its next round after this time even if a call hangs: that call may hold a lock that expires.
 const STALL_NS: u64 = 250_000_000;
 
+/// One in this many objects gets a single update. Others may end up sold out, where a duplicate of an old request has no effect.
+const SINGLE_UPDATES: usize = 4;
+
 /// The workload of a model.
 pub struct ModelWorkload {
     objects: Objects,
@@ -102,7 +105,8 @@ impl ModelWorkload {
         let (object, mut calls) = (active.object, Vec::new());
         let accepted = objects.choose_accepted(object, rng);
         let first = accepted.or_else(|| objects.choose(object, |_| true, rng));
-        for index in 0..size {
+        let is_single = !objects.are_fixed() && (object + 1) % SINGLE_UPDATES == 0;
+        for index in 0..if is_single { 1 } else { size } {
             let choice = match rng.random_range(0..8) {
                 draw if index == 0 || draw < 2 => first,
                 2..4 => objects.choose(
@@ -118,7 +122,7 @@ impl ModelWorkload {
         }
         // A sold-out object gets one last round.
         let is_spent = accepted.is_none() && !objects.are_fixed();
-        active.calls_left = if is_spent {
+        active.calls_left = if is_spent || is_single {
             0
         } else {
             active.calls_left.saturating_sub(size)

@@ -23,7 +23,8 @@ use crate::formats::clock::TimeUnit;
 use crate::formats::fields::{Field, Hint, Layout, Role, Row, may_qualify_key, split_words};
 use crate::formats::mapped::contradicting_mark;
 use crate::formats::scan::{Datum, Scanner};
-use crate::formats::values::{Values, argument, elements, quote, spelling};
+use crate::formats::values::{Values, argument, quote, spelling};
+use crate::history::access::elements_of;
 use crate::history::{Function, Value};
 
 /// How many different values of a field are remembered to find out whether any repeats.
@@ -468,8 +469,8 @@ fn are_steps(datum: Datum) -> bool {
 /// Whether a datum holds steps of which one read something.
 fn has_results(datum: Datum) -> bool {
     let steps = are_steps(datum).then(|| Values::default().value(datum).ok());
-    elements(&steps.flatten().unwrap_or_default()).iter().any(|step| {
-        matches!(elements(step), [Value::Text(f), _, result] if f.starts_with('r') && *result != Value::Nil)
+    elements_of(&steps.flatten().unwrap_or_default()).iter().any(|step| {
+        matches!(elements_of(step), [Value::Text(f), _, result] if f.starts_with('r') && *result != Value::Nil)
     })
 }
 

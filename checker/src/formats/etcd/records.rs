@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use crate::etcd::report::{Action, Batch, Condition, End, Entry, Event, Report, Request, Response};
 use crate::etcd::report::{Span, Step, StepResult, Text, Txn, Watch};
 use crate::formats::FormatError;
-use crate::formats::values::{elements, entries, entry, quote, to_text};
+use crate::formats::values::{entries, entry, quote, to_text};
+use crate::history::access::elements_of;
 use crate::history::{Key, Value};
 
 /// The length from which etcd's recorder replaces a value by its hash.
@@ -16,7 +17,7 @@ fn field<'v>(map: &'v Value, name: &str) -> &'v Value {
 }
 
 fn list<'v>(map: &'v Value, name: &str) -> &'v [Value] {
-    elements(field(map, name))
+    elements_of(field(map, name))
 }
 
 fn flag(map: &Value, name: &str) -> bool {

@@ -8,9 +8,9 @@ use super::unclear_values::{unclear_dequeue, unclear_result};
 use crate::formats::marks::{Meaning, Signal};
 use crate::formats::options::same_name;
 use crate::formats::scan::Datum;
-use crate::formats::values::{elements, quote, to_text};
+use crate::formats::values::{quote, to_text};
 use crate::formats::{RawHistory, ReadOptions};
-use crate::history::access::read_value;
+use crate::history::access::{elements_of, read_value};
 use crate::history::{Function, Operation, Outcome, Value};
 
 /// Stand-ins for the result of a read that found nothing, and for a value that the record lacks. [`resolve`] replaces them.
@@ -28,7 +28,7 @@ pub(super) fn is_empty(value: &Value) -> bool {
 pub(super) fn written(operation: &Operation) -> Option<&Value> {
     match operation.f {
         Function::Write | Function::Append => Some(&operation.argument),
-        Function::Cas => elements(&operation.argument).last(),
+        Function::Cas => elements_of(&operation.argument).last(),
         _ => None,
     }
 }
@@ -241,7 +241,7 @@ pub(super) fn resolve(raw: &mut RawHistory, file: &Conventions) -> (bool, Option
             _ => value.clone(),
         };
         for value in [&mut operation.argument, &mut operation.completion.value] {
-            *value = match (&operation.f, elements(value)) {
+            *value = match (&operation.f, elements_of(value)) {
                 (Function::Cas, [old, new]) if is(old, OMITTED) => vec![
                     zero_if(
                         has_zero

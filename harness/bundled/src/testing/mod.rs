@@ -117,6 +117,16 @@ impl Environment for BundledSystem {
     }
 
     fn validate(&self, record: &TestRecord) -> Result<()> {
+        if record
+            .plan
+            .faults()
+            .any(|(_, fault)| matches!(fault, perjury_nemesis::Fault::External { .. }))
+        {
+            return Err(Error::usage(format!(
+                "the plan has a fault that needs a system file, but {} is a bundled system",
+                record.system
+            )));
+        }
         match is_simulated(record) {
             true => perjury_simulator::validate(&self.case_of(record).setup).map_err(Error::usage),
             false => processes::prepare(self, record).map(drop),

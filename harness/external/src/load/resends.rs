@@ -187,10 +187,13 @@ impl Resends {
             LATE_ACKNOWLEDGED.min(self.acknowledged.len() / ACKNOWLEDGED_PER_RESEND)
         };
         if count + self.indeterminate.len() > 0 && self.restarts.iter().all(|other| other.node != node) {
-            let acknowledged = self.acknowledged.iter().skip(self.acknowledged.len() / 4);
+            let all = &self.acknowledged;
+            let mut acknowledged = Vec::from_iter(all.iter().skip(all.len() / 4).take(all.len() / 2));
+            // A duplicate is likeliest to show where little else has happened.
+            acknowledged.sort_by_cached_key(|one| all.iter().filter(|other| other.key == one.key).count());
             self.restarts.push(Restart {
                 node,
-                acknowledged: acknowledged.take(count).cloned().collect(),
+                acknowledged: acknowledged.into_iter().take(count).cloned().collect(),
                 indeterminate: std::mem::take(&mut self.indeterminate),
             });
         }

@@ -50,7 +50,7 @@ impl FaultSchedule {
     pub(crate) fn unchecked_bound(&self, history: &History) -> Option<Gap> {
         let (max_ms, last) = self.losses.max_ms.zip(power_failures(history).last())?;
         let message = format!(
-            "max_loss was not checked, because the system never served for that long before a crash; use --interval {}s",
+            "max_loss was not checked, because the system never served for that long before a crash; use at least --interval {}s, and a --time-limit of several intervals",
             2 * max_ms.div_ceil(1_000) + 2
         );
         last.version

@@ -192,3 +192,23 @@ fn a_store_that_stops_accepting_fresh_keys_is_reported() {
         (exit::VALID, ExcuseKind::FullStore)
     );
 }
+
+#[test]
+fn releases_that_fail_for_good_are_not_valid() {
+    let scenario = Scenario {
+        workload: "lock",
+        ..Scenario::default()
+    };
+    let finished = scenario.run(|now_ms, attempt| {
+        (now_ms > 2_000 && attempt.call.f.name() == "release").then(|| unknown("400 bad lease"))
+    });
+    let verdict = verdict_of(&finished);
+    assert!(
+        verdict
+            .coverage
+            .missing
+            .iter()
+            .any(|gap| gap.contains("release stopped")),
+        "{verdict:?}"
+    );
+}

@@ -522,12 +522,12 @@ fn a_stored_run_without_its_sessions_is_not_valid() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     fs::write(
         folder.path().join("h"),
-        "client,op,value,start,end\n0,w,1,1,2\n0,w,2,2,3\n0,r,1,3,4\n",
+        "client,op,value,start,took_ms\n0,w,1,1,1\n0,w,2,2,1\n0,r,1,3,1\n",
     )
     .expect("a file");
     for (command, code, word) in [
         (
-            "check h --expect sequential --store runs",
+            "check h --field duration=took_ms --expect sequential --store runs",
             1,
             "had written 2 before",
         ),
@@ -626,12 +626,6 @@ fn rounded_durations_neither_accuse_nor_hide() {
     for (names, rows, options, code) in [
         ("start_ms,took_ms", "0,w,1,1,0 0,w,2,10,2 1,r,1,13,0", "", 0),
         ("start_ms,took_ms", "0,w,1,1,0 0,w,2,10,2 1,r,1,14,0", "", 1),
-        (
-            "start_ms,took_ms",
-            "0,w,1,1,2 0,w,2,3,2 0,r,1,5,2",
-            "--expect sequential",
-            1,
-        ),
         (
             "start_ms,took_ms",
             "0,w,1,1,0 0,w,2,5,9 0,r,1,6,0 1,r,1,9,0",

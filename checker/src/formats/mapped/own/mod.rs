@@ -17,8 +17,9 @@ use crate::formats::marks::{Meaning, Signal};
 use crate::formats::options::OwnOperation;
 use crate::formats::record::parse_function;
 use crate::formats::scan::Datum;
-use crate::formats::values::{Values, elements, quote, spelling, to_text};
+use crate::formats::values::{Values, quote, spelling, to_text};
 use crate::formats::{FormatError, RawHistory};
+use crate::history::access::elements_of;
 use crate::history::{ACKNOWLEDGED, Function, Key, Outcome, PRECONDITION_FAILED, Value};
 use record::OwnRecord;
 
@@ -288,7 +289,7 @@ impl Pass<'_> {
             .into_iter()
             .for_each(|cell| _ = record.take_path(cell.0));
         let f = Function::Other(record.name().into());
-        let arguments = match (operation, elements(&value)) {
+        let arguments = match (operation, elements_of(&value)) {
             (None, _) => value,
             (_, [_, Value::Nil]) if named.is_empty() && is_invocation => {
                 return Err(FormatError::new(

@@ -9,7 +9,8 @@ use crate::formats::maps::syntax_error;
 use crate::formats::marks::{Meaning, Signal, is_zero};
 use crate::formats::options::OwnOperation;
 use crate::formats::scan::Datum;
-use crate::formats::values::{Values, elements, quote, spelling};
+use crate::formats::values::{Values, quote, spelling};
+use crate::history::access::elements_of;
 use crate::history::{Function, PRECONDITION_FAILED, Value};
 
 pub(in crate::formats) struct OwnRecord<'r> {
@@ -276,7 +277,7 @@ impl<'r> OwnRecord<'r> {
 
     /// The key and the rest of a value, if the file has its keys there.
     pub fn split_key(&self, value: &Value) -> Result<(Option<Value>, Value), FormatError> {
-        match elements(value) {
+        match elements_of(value) {
             _ if !self.paths.options.has_keys_in_values => Ok((None, value.clone())),
             [key, rest] => Ok((Some(key.clone()), rest.clone())),
             _ => Err(FormatError::new(
