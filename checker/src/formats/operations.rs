@@ -11,7 +11,9 @@ use super::maps::syntax_error;
 use super::order::{OrderedHistory, order_by_time};
 use super::record::{Record, version};
 use super::scan::Datum;
+use super::values::to_text;
 use super::{FormatError, RawHistory, ReadOptions};
+use crate::history::access::elements_of;
 use crate::history::{Completion, Function, Moment, Operation, Outcome, Value};
 
 /// A placeholder process for operations without one, replaced at the end of the file.
@@ -62,12 +64,10 @@ impl<'o> OperationReader<'o> {
                 .as_ref()
                 .filter(|input| differs && row.get(Role::Output).is_nested() && is_list_of_names(input))
                 .cloned();
-            let is_entry = differs
-                && matches!(row.get(Role::Output), Datum::Nil | Datum::Nested([b'{', ..], _))
-                && row.get(Role::Value) != row.get(Role::Key);
+            let is_entry = differs && row.get(Role::Value) != row.get(Role::Key);
             let name = input
                 .clone()
-                .filter(|input| is_entry && matches!(input, Value::Text(name) if !name.is_empty()));
+                .filter(|input| is_entry && output.as_ref().is_some_and(|output| is_entry_of(input, output)));
             if differs && names.is_none() {
                 row.discard(Role::Value);
             }
@@ -143,9 +143,9 @@ impl<'o> OperationReader<'o> {
         Ok((begin, end))
     }
 
-    /// Ends each operation by its process's next start, if only rounding makes them overlap. `rounding` has a start and its end for
-    /// a duration of 0. Returns whether the processes are sequential.
-    pub(super) fn trim_rounded_ends(&mut self, rounding: &[String; 2]) -> bool {
+    /// Whether only rounding makes the operations of a process overlap. `rounding` has a start and its end for a duration of 0.
+    /// `trims` then removes the overlaps, which is unsound for a check of real time.
+    pub(super) fn is_sequential(&mut self, rounding: &[String; 2], trims: bool) -> bool {
         let [Ok(Some(start)), Ok(Some(end))] = rounding
             .each_ref()
             .map(|time| self.record.clock.read(Datum::Text(time.as_bytes()), 1))
@@ -175,16 +175,10 @@ impl<'o> OperationReader<'o> {
         if overlaps.max().is_none_or(|overlap| overlap > slack) {
             return false;
         }
-        // Nothing orders operations with equal starts.
-        let mut next = (ANONYMOUS, 0);
-        for equal in windows
-            .chunk_by_mut(|one, other| (one.0, one.1) == (other.0, other.1))
-            .rev()
-        {
-            for (_, _, end) in equal.iter_mut().filter(|one| one.0 == next.0) {
-                **end = next.1.min(**end);
+        for next in (1..windows.len()).filter(|_| trims) {
+            if windows[next - 1].0 == windows[next].0 {
+                *windows[next - 1].2 = windows[next].1.min(*windows[next - 1].2);
             }
-            next = (equal[0].0, equal[0].1);
         }
         true
     }
@@ -197,6 +191,17 @@ impl<'o> OperationReader<'o> {
 /// Whether the argument of a read may name the registers that it requests.
 fn is_list_of_names(argument: &Value) -> bool {
     matches!(argument, Value::List(names) if names.iter().all(|name| matches!(name, Value::Text(_) | Value::Int(_))))
+}
+
+/// Whether a read returned nothing but the register that its argument may name.
+fn is_entry_of(name: &Value, result: &Value) -> bool {
+    match (name, elements_of(result)) {
+        (Value::Text(_) | Value::Int(_), [entry]) => {
+            matches!(elements_of(entry), [key, _] if to_text(key) == to_text(name))
+        }
+        (Value::Text(name), []) => !name.is_empty() && matches!(result, Value::Nil | Value::List(_)),
+        _ => false,
+    }
 }
 
 /// Collects operations that have their start and end.

@@ -122,6 +122,12 @@ fn forgotten_ids(sandbox: &Sandbox) -> Result<(), Failed> {
     sandbox.edit("inventory.toml", r"\[1, 2\]", "'1'")?;
     sandbox.edit("inventory.toml", "\nrefused", "\nidempotent = 'buy'\nrefused")?;
     sandbox.perjury(KILLS)?.expect(USAGE, &["needs .. request_id"])?;
+    let derived = fs::read_to_string(sandbox.path("inventory.toml"))?
+        .replace("args.n = '1'", "args.u = 'unique', args.n = 'u + 1'");
+    fs::write(sandbox.path("derived.toml"), derived)?;
+    sandbox
+        .perjury("test derived.toml --workload none")?
+        .expect(USAGE, &["unknown workload"])?;
     sandbox.edit("inventory.toml", "/take", "/take/{{ request_id }}")?;
     let cache = r#"
 IDS, apply = {}, handle

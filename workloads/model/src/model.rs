@@ -116,25 +116,24 @@ impl Definition {
         computed.map(|(name, _)| name.as_str())
     }
 
-    /// The names of the arguments that differ in every call, because they follow from `unique` alone.
+    /// The names of the arguments that `unique` makes different in every call.
     pub fn unique_arguments(&self) -> impl Iterator<Item = &str> {
-        let is_unique = |expression: &Expression| {
-            let mut seen = BTreeSet::new();
-            // A remainder by a round number repeats among the large ones.
-            (0..100)
-                .chain((2..10).map(|exponent| 10_i64.pow(exponent)))
-                .all(|number| {
-                    let context = Data::from(BTreeMap::from([(UNIQUE, number)]));
-                    expression
-                        .evaluate(&context)
-                        .is_ok_and(|value| seen.insert(value.to_string()))
-                })
-        };
-        let unique = self
-            .arguments
-            .iter()
-            .filter(move |(_, one)| matches!(one, Argument::Computed(expression) if is_unique(expression)));
-        unique.map(|(name, _)| name.as_str())
+        // A remainder by a round number repeats among the large ones.
+        let numbers = (0..100).chain((2..10).map(|exponent| 10_i64.pow(exponent)));
+        let calls = Vec::from_iter(numbers.map(|number| {
+            let mut bound = BTreeMap::from([(UNIQUE, Data::from(number))]);
+            for (name, argument) in &self.arguments {
+                let value = match argument {
+                    Argument::Choices(all) => all.first().cloned(),
+                    Argument::Computed(expression) => expression.evaluate(&bound.clone().into()).ok(),
+                };
+                bound.extend(value.map(|value| (name.as_str(), value)));
+            }
+            bound
+        }));
+        self.argument_names().filter(move |name| {
+            BTreeSet::from_iter(calls.iter().map(|call| call.get(name))).len() == calls.len()
+        })
     }
 
     /// Whether a test can choose its arguments.

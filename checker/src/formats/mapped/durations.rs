@@ -89,7 +89,12 @@ impl Sample {
                     ),
                 )
             };
-            let busy: f64 = self.numbers.iter().map(|(_, duration)| duration + 1.0).sum();
+            let precision = 0.1f64.powi(duration.decimals as i32);
+            let busy: f64 = self
+                .numbers
+                .iter()
+                .map(|(_, duration)| duration + precision)
+                .sum();
             scales.unless_sequential =
                 (start.decimals > 0 && unit_ns < 1e9 || unit_since_1970(first).is_some()).then(doubt);
             scales.if_invalid = (unit_ns > 1.0

@@ -56,6 +56,8 @@ const SHOWN_CLASSES: usize = 4;
 pub struct ReadContext<'c> {
     /// Whether the user gave no initial value, so that a read of 0 needs an explanation.
     pub lacks_initial: bool,
+    /// Whether the check needs only the order within each process.
+    pub ignores_real_time: bool,
     /// The initial value that the user gave.
     pub initial: Option<Value>,
     /// Ends the reading with an error once it returns true.
@@ -147,14 +149,15 @@ impl<'o> Reader<'o> {
         }
     }
 
-    fn finish(self, scales: &Scales) -> Result<RawHistory, FormatError> {
+    fn finish(self, scales: &Scales, context: &mut ReadContext) -> Result<RawHistory, FormatError> {
         match self {
             Reader::Events(reader) => reader.finish(),
             Reader::Operations(mut reader) => {
                 let is_sequential = scales
                     .rounding
                     .as_ref()
-                    .is_some_and(|times| reader.trim_rounded_ends(times));
+                    .is_some_and(|times| reader.is_sequential(times, context.ignores_real_time));
+                context.if_invalid.clone_from(&scales.if_invalid);
                 let mut raw = reader.finish()?;
                 raw.mapped.doubt = scales.unless_sequential.clone().filter(|_| !is_sequential);
                 Ok(raw)
@@ -355,7 +358,7 @@ impl Pass<'_> {
         initial: Option<(String, Value)>,
         context: &mut ReadContext,
     ) -> Result<RawHistory, FormatError> {
-        let mut raw = self.reader.finish(&self.classifier.scales)?;
+        let mut raw = self.reader.finish(&self.classifier.scales, context)?;
         let (layout, survey) = (self.classifier.layout, self.survey);
         let (initial, about_initial) = initial.map_or((None, None), |(path, value)| {
             unclear_values::confirm_initial(&raw, &path, value)
@@ -395,7 +398,7 @@ impl Pass<'_> {
         raw.mapped.initial = initial.or(raw.mapped.initial);
         raw.notes.unused_fields.extend(self.unused.results(paths));
         let about_fields = |if_valid| self.unused.doubt(paths, &raw.sequenced.history, if_valid);
-        context.if_invalid = about_fields(false).or(self.classifier.scales.if_invalid);
+        context.if_invalid = about_fields(false).or(context.if_invalid.take());
         let doubt = self
             .doubt
             .or(about_initial.filter(|_| context.initial.is_none()))

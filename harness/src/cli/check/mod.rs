@@ -27,6 +27,7 @@ use perjury_checker::budget::Budget;
 use perjury_checker::formats::{FileFormat, Notes, ReadContext, ReadOptions, Reading};
 use perjury_checker::judging::results::Results;
 use perjury_checker::judging::{self, Declared, Question, ReadAs};
+use perjury_checker::quorum::Promise;
 use perjury_checker::recorded::abridge_finding;
 use perjury_checker::transactions::TransactionModel;
 use perjury_checker::words::{abridge, sanitize};
@@ -184,6 +185,7 @@ impl<'a> CheckSettings<'a> {
         let is_out_of_memory = || self.memory.is_spent();
         let mut context = ReadContext {
             asks_after_check: true,
+            ignores_real_time: self.args.expected() == Promise::Sequential,
             lacks_initial: self.args.initial.is_none(),
             initial: self.question.initial.clone(),
             is_out_of_memory: Some(&is_out_of_memory),
@@ -309,7 +311,7 @@ impl<'a> CheckSettings<'a> {
         context: &mut ReadContext,
     ) -> Result<FileResult, CheckError> {
         if let Some(model) = &self.own_model {
-            return self.check_own(model, source, context);
+            return self.doubt_violation(self.check_own(model, source, context)?, context);
         }
         if let HistorySource::Run(run) = source {
             return self.check_run(run.clone());

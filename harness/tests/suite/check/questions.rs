@@ -522,7 +522,7 @@ fn a_stored_run_without_its_sessions_is_not_valid() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     fs::write(
         folder.path().join("h"),
-        "client,op,value,start,took_ms\n0,w,1,1,1\n0,w,2,2,1\n0,r,1,3,1\n",
+        "client,op,value,start,took_ms\n0,w,1,1,0\n0,w,2,1,1\n0,r,1,2,1\n",
     )
     .expect("a file");
     for (command, code, word) in [
@@ -627,6 +627,24 @@ fn rounded_durations_neither_accuse_nor_hide() {
         ("start_ms,took_ms", "0,w,1,1,0 0,w,2,10,2 1,r,1,13,0", "", 0),
         ("start_ms,took_ms", "0,w,1,1,0 0,w,2,10,2 1,r,1,14,0", "", 1),
         (
+            "start_us,took_ms",
+            "0,w,1,0,0 0,w,2,5000,1 0,r,1,5100,1 1,r,1,5500,0",
+            "",
+            0,
+        ),
+        (
+            "start_ms,took_ms",
+            "0,w,1,1,0 0,w,2,5,0 0,r,1,9,0",
+            "--expect sequential",
+            1,
+        ),
+        (
+            "start,took_s",
+            &format!("{}1,r,28,295,0.005", sparse.replace("00000,3", ",0.005")),
+            "",
+            2,
+        ),
+        (
             "start_ms,took_ms",
             "0,w,1,1,0 0,w,2,5,9 0,r,1,6,0 1,r,1,9,0",
             "",
@@ -669,6 +687,8 @@ fn rounded_durations_neither_accuse_nor_hide() {
 fn a_register_is_requested_by_a_name_or_a_number() {
     for (rows, code) in [
         (r#"get a {"a":7}"#, 0),
+        (r#"get * {"a":7}"#, 1),
+        (r#"get 1 {"1":5}"#, 0),
         ("get [1,2] [5,6]", 0),
         ("get [1,2] [6,5]", 1),
         (r#"delete 1 / get  {"2":6,"a":7}"#, 0),

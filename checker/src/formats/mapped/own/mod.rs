@@ -57,7 +57,7 @@ pub(super) fn read(
     source: Source,
     mut paths: Paths,
     classifier: Classifier,
-    context: &ReadContext,
+    context: &mut ReadContext,
 ) -> Result<RawHistory, FormatError> {
     let options = paths.options;
     let mut pass = Pass {
@@ -83,7 +83,7 @@ pub(super) fn read(
         pass.reader.fields().number(path.text.as_bytes());
     }
     pass.reader.fields().require_paths()?;
-    let mut raw = pass.reader.finish(&pass.classifier.scales)?;
+    let mut raw = pass.reader.finish(&pass.classifier.scales, context)?;
     restore(&mut raw, &pass.contents)?;
     let initial = source.initial.map(|(path, _)| {
         let problem = format!(
@@ -102,8 +102,7 @@ pub(super) fn read(
         .next()
         .or(initial)
         .or(pass.audit.into_doubt(&paths))
-        .or(raw.mapped.doubt)
-        .or(pass.classifier.scales.if_invalid);
+        .or(raw.mapped.doubt);
     Ok(raw)
 }
 
