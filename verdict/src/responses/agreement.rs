@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::{Function, History, Key, Operation, Outcome, Value};
+use perjury_workloads::scan::SCAN;
 
 /// A key and one of its values.
 pub type Entry<'h> = (Option<&'h Key>, &'h Value);
@@ -47,7 +48,11 @@ impl<'h> Facts<'h> {
                 facts.writes.insert(value, operation.returned());
             }
             let is_ok = operation.completion.outcome == Outcome::Ok;
-            for (key, value) in results_of(operation).into_iter().filter(|_| is_ok) {
+            for (key, value) in results_of(operation)
+                .into_iter()
+                .chain(scanned_by(operation))
+                .filter(|_| is_ok)
+            {
                 let facts = keys.entry(key).or_default();
                 facts.all_reads.push((operation, value));
                 if is_empty(value) {
@@ -60,7 +65,7 @@ impl<'h> Facts<'h> {
             }
             let facts = keys.entry(operation.key.as_ref()).or_default();
             match operation.f.name() {
-                "read" | "txn" | "watch" => {}
+                "read" | "txn" | "watch" | SCAN => {}
                 // A message may follow its offset.
                 "dequeue" | "poll" => facts.seen.extend(
                     elements(&operation.completion.value)
@@ -246,6 +251,20 @@ fn results_of(read: &Operation) -> Vec<Entry<'_>> {
         Function::Read => vec![(read.key.as_ref(), &read.completion.value)],
         _ => Vec::new(),
     }
+}
+
+/// The rows that a scan returned, alone or in a transaction.
+fn scanned_by(operation: &Operation) -> impl Iterator<Item = Entry<'_>> {
+    let result = &operation.completion.value;
+    let of_steps = elements(result).iter().filter_map(|step| match elements(step) {
+        [Value::Text(f), _, rows] if &**f == SCAN => Some(rows),
+        _ => None,
+    });
+    let scans = of_steps.chain((operation.f.name() == SCAN).then_some(result));
+    scans.flat_map(elements).filter_map(|row| match elements(row) {
+        [Value::Text(key), value] => Some((Some(key), value)),
+        _ => None,
+    })
 }
 
 /// The values and the elements of lists that an operation read.

@@ -239,6 +239,7 @@ impl<'a> Comparison<'a> {
             let doubt = tally.doubt() + if is_rare { TOLERATED_SHARE } else { 0.0 };
             (
                 !group.is_confirmed,
+                form.meaning == Meaning::Nothing && self.rejects(group.form, &["write", "add", "append"]),
                 (doubt / TOLERATED_SHARE) as u64,
                 u64::MAX - group.count,
             )
@@ -279,20 +280,23 @@ impl<'a> Comparison<'a> {
         let usual = self.usual(group.form, is_alternative)?;
         // A success has nothing in common with a "not found". And if an absent key has a default, no empty result is usual.
         let found = self.with_value(group).filter(|found| match group.form.is_error {
-            true => self.rejects_creation(group.form),
+            true => self.rejects(group.form, &["create"]),
             false => usual.form.is_error || found.probes > 0,
         });
         found.or(Some(usual))
     }
 
-    /// Whether `create` got the same error, which is then not about an object.
-    fn rejects_creation(&self, form: &Form) -> bool {
-        let mut forms = self.groups.iter().map(|group| group.form);
-        forms.any(|other| {
-            other.f == "create"
-                && other.meaning == Meaning::Error
-                && (&other.status, &other.body) == (&form.status, &form.body)
-        })
+    /// Whether one of these functions got the same response, as an error or besides its usual one. It is then not about an absent key.
+    fn rejects(&self, form: &Form, functions: &[&str]) -> bool {
+        let is_same = |other: &Form| (&other.status, &other.body) == (&form.status, &form.body);
+        let forms = self.groups.iter().map(|group| group.form);
+        forms
+            .filter(|other| functions.contains(&&*other.f) && is_same(other))
+            .any(|other| match other.meaning {
+                Meaning::Error => true,
+                Meaning::Done => self.usual(other, false).is_some_and(|usual| !is_same(usual.form)),
+                _ => false,
+            })
     }
 
     /// Whether responses with this difference are known to mean what they seem to.

@@ -263,3 +263,11 @@ fn null_and_an_object_of_nulls_are_the_same_acknowledgement() {
     steps.extend([("write", json!(99), json!("null")), ("read", json!(30), found())]);
     assert_eq!(verdict(&steps, false).outcome, RunOutcome::Invalid);
 }
+
+#[test]
+fn the_rejection_of_writes_is_not_the_usual_response_for_an_absent_key() {
+    let mut steps = vec![("read", Value::Null, rejection()); 30];
+    steps.extend(with_lost_write(rejection()));
+    steps.push(("read", Value::Null, rejection()));
+    assert_eq!(verdict(&steps, false).outcome, RunOutcome::Unknown);
+}

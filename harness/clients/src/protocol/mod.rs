@@ -89,7 +89,7 @@ impl Exchange {
     pub fn describe(&self, limit: usize) -> String {
         match self {
             Exchange::Answered(reply) => reply.summary_line(limit),
-            Exchange::NotDone(why) => format!("nothing was sent: {why}"),
+            Exchange::NotDone(why) => format!("no effect: {why}"),
             Exchange::Unknown(why) => format!("no response: {why}"),
         }
     }
