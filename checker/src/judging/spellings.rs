@@ -243,7 +243,6 @@ fn is_requested(operation: &Operation, name: &Value) -> bool {
                     .iter()
                     .any(|one| is_same(elements_of(one).first().unwrap_or(one), name))
         }
-
         one => *one == Value::from("") || is_same(one, name),
     }
 }

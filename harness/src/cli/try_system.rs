@@ -129,7 +129,7 @@ pub fn try_command(args: &TryArgs) -> Outcome {
 }
 
 fn show_commands(cluster: &ExternalCluster, report: &mut Report<'_>) -> Result<(), CommandError> {
-    report.line("these commands run as your user:")?;
+    report.line("the file's commands run as your user; these start the nodes:")?;
     for (name, line) in cluster.commands() {
         report.line(&format!("  {name}: {line}"))?;
     }

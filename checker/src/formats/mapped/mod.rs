@@ -156,6 +156,7 @@ impl<'o> Reader<'o> {
                 let is_sequential = scales
                     .rounding
                     .as_ref()
+                    .filter(|_| context.ignores_real_time || scales.unless_sequential.is_some())
                     .is_some_and(|times| reader.is_sequential(times, context.ignores_real_time));
                 context.if_invalid.clone_from(&scales.if_invalid);
                 let mut raw = reader.finish()?;
