@@ -45,6 +45,7 @@ mod reading;
 mod record;
 mod released;
 mod scan;
+mod session_order;
 mod sessions;
 mod table;
 #[cfg(test)]

@@ -11,10 +11,12 @@ use super::maps::syntax_error;
 use super::order::{OrderedHistory, order_by_time};
 use super::record::{Record, version};
 use super::scan::Datum;
+use super::session_order::SessionOrder;
 use super::values::to_text;
 use super::{FormatError, RawHistory, ReadOptions};
 use crate::history::access::elements_of;
 use crate::history::{Completion, Function, Moment, Operation, Outcome, Value};
+use crate::transactions::is_transaction;
 
 /// A placeholder process for operations without one, replaced at the end of the file.
 const ANONYMOUS: u64 = u64::MAX;
@@ -143,44 +145,26 @@ impl<'o> OperationReader<'o> {
         Ok((begin, end))
     }
 
-    /// Whether only rounding makes the operations of a process overlap. `rounding` has a start and its end for a duration of 0.
-    /// `trims` then removes the overlaps, which is unsound for a check of real time.
-    pub(super) fn is_sequential(&mut self, rounding: &[String; 2], trims: bool) -> bool {
-        let [Ok(Some(start)), Ok(Some(end))] = rounding
+    /// The overlap that rounding can cause. `rounding` has a start and its end for a duration of 0.
+    pub(super) fn slack(&mut self, rounding: &[String; 2]) -> Option<u64> {
+        let [start, end] = rounding
             .each_ref()
-            .map(|time| self.record.clock.read(Datum::Text(time.as_bytes()), 1))
-        else {
-            return false;
-        };
+            .map(|time| self.record.clock.read(Datum::Text(time.as_bytes()), 1).ok()?);
         // The recorder may have rounded up too.
-        let slack = end.saturating_sub(start).saturating_mul(2);
-        let mut windows = Vec::from_iter(
+        Some(end?.saturating_sub(start?).saturating_mul(2))
+    }
+
+    pub(super) fn has_transactions(&self) -> bool {
+        self.operations.operations.iter().any(is_transaction)
+    }
+
+    pub(super) fn sessions(&mut self) -> SessionOrder<'_> {
+        SessionOrder::of(
             self.operations
                 .operations
                 .iter_mut()
-                .filter(|one| one.process != ANONYMOUS && one.completion.outcome != Outcome::Info)
-                .filter_map(|one| {
-                    Some((
-                        one.process,
-                        one.invoked.time,
-                        &mut one.completion.at.as_mut()?.time,
-                    ))
-                }),
-        );
-        windows.sort_by_cached_key(|(process, start, _)| (*process, *start));
-        let overlaps = windows
-            .windows(2)
-            .filter(|pair| pair[0].0 == pair[1].0)
-            .map(|pair| pair[0].2.saturating_sub(pair[1].1));
-        if overlaps.max().is_none_or(|overlap| overlap > slack) {
-            return false;
-        }
-        for next in (1..windows.len()).filter(|_| trims) {
-            if windows[next - 1].0 == windows[next].0 {
-                *windows[next - 1].2 = windows[next].1.min(*windows[next - 1].2);
-            }
-        }
-        true
+                .filter(|one| one.process != ANONYMOUS),
+        )
     }
 
     pub(super) fn finish(self) -> Result<RawHistory, FormatError> {
@@ -200,6 +184,7 @@ fn is_entry_of(name: &Value, result: &Value) -> bool {
             matches!(elements_of(entry), [key, _] if to_text(key) == to_text(name))
         }
         (Value::Text(name), []) => !name.is_empty() && matches!(result, Value::Nil | Value::List(_)),
+        (Value::Int(number), []) => *number != 0 && matches!(result, Value::List(_)),
         _ => false,
     }
 }

@@ -71,8 +71,8 @@ pub use isolation::IsolationLevel;
 pub use levels::{Anomaly, Isolation, Level, UnknownLevel};
 pub use model::{TransactionModel, UnknownTransactionModel};
 pub use online::Online;
-pub(crate) use record::step_names;
 pub use record::{Object, Transactions};
+pub(crate) use record::{is_transaction, step_names};
 pub use registers::Facts;
 pub(crate) use unconfirmed::{omitted_read, omitted_write, possible_writes};
 

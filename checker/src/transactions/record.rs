@@ -537,7 +537,7 @@ impl Transactions {
 }
 
 /// Whether an operation is a transaction. Jepsen's test for long forks calls its transactions `read` and `write`.
-fn is_transaction(operation: &Operation) -> bool {
+pub(crate) fn is_transaction(operation: &Operation) -> bool {
     let values = [&operation.argument, &operation.completion.value];
     operation.f == Function::Txn || values.into_iter().any(|value| step_names(value).is_some())
 }

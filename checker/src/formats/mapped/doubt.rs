@@ -3,7 +3,7 @@
 use crate::formats::FormatError;
 use crate::formats::marks::known_function;
 use crate::formats::values::argument;
-use crate::history::Function;
+use crate::history::{Function, Operation, Outcome, PRECONDITION_FAILED};
 
 /// A longer value is matched by its beginning.
 const MAX_VALUE_CHARACTERS: usize = 40;
@@ -15,6 +15,37 @@ pub struct Doubt {
     pub problem: String,
     /// Each answer, with the options that give it.
     pub choices: Vec<(&'static str, String)>,
+}
+
+/// A doubt that makes a violation unknown.
+#[doc(hidden)]
+pub struct Excuse {
+    pub doubt: Doubt,
+    /// Another way to read each operation. The violation stands if the history is then invalid too.
+    pub alternative: Option<fn(&mut Operation)>,
+}
+
+impl Excuse {
+    pub(super) fn always(doubt: Doubt) -> Self {
+        Excuse {
+            doubt,
+            alternative: None,
+        }
+    }
+
+    /// For compare-and-sets without an outcome, which count as successful.
+    pub(super) fn failed_swaps(mut doubt: Doubt) -> Self {
+        doubt.problem += "; the history is invalid only if they succeeded";
+        Excuse {
+            doubt,
+            alternative: Some(|one| {
+                if one.f == Function::Cas && one.completion.outcome == Outcome::Ok {
+                    (one.completion.outcome, one.completion.error) =
+                        (Outcome::Fail, Some(PRECONDITION_FAILED.into()));
+                }
+            }),
+        }
+    }
 }
 
 impl Doubt {

@@ -1,5 +1,6 @@
 //! Adds a duration to a start that may have another unit.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::doubt::Doubt;
@@ -11,8 +12,14 @@ use crate::formats::values::{quote, spelling, whole_number};
 
 const SECONDS_SINCE_1970: Range<f64> = 1.4e9..2.2e9;
 
-/// Starts may have a finer unit if at least this many are, on average, this many durations apart.
-const SPARSE: f64 = 20.0;
+/// Fewer records do not show how busy the processes are.
+const MIN_RECORDS: usize = 20;
+
+/// Units differ by a factor of 1,000, so starts in a finer one make each process seem busy for less than this share of the time.
+const IDLE: f64 = 1.0 / 500.0;
+
+/// Threads may share a process, or have none.
+const MIN_PROCESSES: usize = 25;
 
 /// The starts and durations of the first records.
 #[derive(Default)]
@@ -22,6 +29,7 @@ pub(super) struct Sample {
     /// The first start, the paths of it and its duration, and its line.
     first: Option<(String, [usize; 2], u64)>,
     numbers: Vec<(f64, f64)>,
+    processes: BTreeSet<String>,
 }
 
 /// What a sample shows about durations that have a unit.
@@ -49,6 +57,8 @@ impl Sample {
         if let (Some(start), Some(duration)) = (find(Role::Start), find(Role::Duration)) {
             self.first
                 .get_or_insert_with(|| (spelling(start.1).into_owned(), [start.0, duration.0], line));
+            self.processes
+                .extend(find(Role::Process).map(|cell| spelling(cell.1).into_owned()));
             self.numbers.extend(
                 spelling(start.1)
                     .parse()
@@ -58,51 +68,65 @@ impl Sample {
         }
     }
 
-    /// Also gives the paths their precision.
-    pub fn finish(self, paths: &mut Paths) -> Option<Scales> {
+    /// Whether the starts are so far apart that they may have a finer unit than the durations.
+    fn is_sparse(&self, duration: &Path) -> bool {
+        let starts = self.numbers.iter().map(|(start, _)| *start);
+        let span = starts.clone().fold(f64::MIN, f64::max) - starts.fold(f64::MAX, f64::min);
+        let precision = 0.1f64.powi(duration.decimals as i32);
+        let busy: f64 = self
+            .numbers
+            .iter()
+            .map(|(_, duration)| duration + precision)
+            .sum();
+        self.numbers.len() >= MIN_RECORDS
+            && busy < IDLE * span * self.processes.len().max(MIN_PROCESSES) as f64
+    }
+
+    /// Also gives the paths their precision, and a duration without a unit that of its start.
+    pub fn finish(mut self, paths: &mut Paths) -> Option<Scales> {
         paths
             .all
             .iter_mut()
             .zip(&self.decimals)
             .for_each(|(path, decimals)| path.decimals = *decimals);
-        let (first, pair, line) = self.first?;
-        let [start, duration] = pair.map(|path| &paths.all[path]);
-        let unit_ns = duration.unit?;
+        let (first, pair, line) = self.first.take()?;
+        let number = first.parse::<f64>().ok();
+        let [start, duration] = paths.all.get_disjoint_mut(pair).ok()?;
+        let since_1970 = number.and_then(unit_since_1970);
+        let (may_be_larger, may_be_smaller) = if let Some(unit) = duration.unit {
+            let is_unclear = number.is_some_and(|first| clear_unit(first, start, unit).is_none())
+                && since_1970 != Some(unit);
+            (
+                is_unclear && (start.decimals > 0 && unit < 1e9 || since_1970.is_some()),
+                is_unclear && unit > 1.0,
+            )
+        } else {
+            // Other numbers may be logical times, which are exact.
+            let unit = number.and(start.unit.or(since_1970).or((start.decimals > 0).then_some(1e9)))?;
+            duration.unit = Some(unit);
+            (
+                since_1970 == Some(1e9) && start.decimals > 0 && duration.decimals == 0,
+                unit < 1e6,
+            )
+        };
         let end = rounded_end(
             [Datum::Text(first.as_bytes()), Datum::Int(0)],
             [Some(start), Some(duration)],
         )?;
-        let mut scales = Scales {
-            rounding: Some([first, end]),
-            ..Scales::default()
+        let [name, other] = [&start.text, &duration.text].map(|text| quote(text));
+        let doubt = || {
+            Doubt::new(
+                line,
+                format!(
+                    "the field {name} may have another unit than {other}; put the units in their names, as in start_s and latency_ms"
+                ),
+            )
         };
-        if let [(first, _), .., (last, _)] = self.numbers[..]
-            && clear_unit(first, start, unit_ns).is_none()
-            && unit_since_1970(first) != Some(unit_ns)
-        {
-            let [name, other] = [start, duration].map(|path| quote(&path.text));
-            let doubt = || {
-                Doubt::new(
-                    line,
-                    format!(
-                        "the field {name} may have another unit than {other}; put its unit in its name, as in start_s or start_ms"
-                    ),
-                )
-            };
-            let precision = 0.1f64.powi(duration.decimals as i32);
-            let busy: f64 = self
-                .numbers
-                .iter()
-                .map(|(_, duration)| duration + precision)
-                .sum();
-            scales.unless_sequential =
-                (start.decimals > 0 && unit_ns < 1e9 || unit_since_1970(first).is_some()).then(doubt);
-            scales.if_invalid = (unit_ns > 1.0
-                && self.numbers.len() as f64 >= SPARSE
-                && (last - first).abs() > SPARSE * busy)
-                .then(doubt);
-        }
-        Some(scales)
+        Some(Scales {
+            rounding: Some([first, end]),
+            unless_sequential: may_be_larger.then(doubt),
+            if_invalid: (may_be_smaller && self.is_sparse(duration)).then(doubt),
+        })
     }
 }
 

@@ -32,6 +32,7 @@ use super::values::{quote, spelling};
 use super::{FileFormat, FormatError, Parts, RawHistory, ReadOptions};
 use crate::history::{Function, Value};
 
+use doubt::Excuse;
 use durations::Scales;
 use names::Flag;
 use outcome::Record;
@@ -68,12 +69,10 @@ pub struct ReadContext<'c> {
     pub is_doubt: bool,
     /// The answers to the error, each with its options.
     pub choices: Vec<(&'static str, String)>,
-    /// Set if no compare-and-set has an outcome. They count as successful, and this is the question if that causes a violation.
-    pub about_swaps: Option<Doubt>,
-    /// Whether the caller asks `if_invalid`, which is otherwise an error.
+    /// Whether the caller asks `if_invalid`. Otherwise, such a doubt about an unused field is an error.
     pub asks_after_check: bool,
-    /// A doubt that could only excuse a violation.
-    pub if_invalid: Option<Doubt>,
+    /// The doubts that matter only for a violation.
+    pub if_invalid: Vec<Excuse>,
     /// The files that the input joins, if any.
     pub parts: Parts,
 }
@@ -153,12 +152,10 @@ impl<'o> Reader<'o> {
         match self {
             Reader::Events(reader) => reader.finish(),
             Reader::Operations(mut reader) => {
-                let is_sequential = scales
-                    .rounding
-                    .as_ref()
-                    .filter(|_| context.ignores_real_time || scales.unless_sequential.is_some())
-                    .is_some_and(|times| reader.is_sequential(times, context.ignores_real_time));
-                context.if_invalid.clone_from(&scales.if_invalid);
+                let is_sequential = order_sessions(&mut reader, scales, context);
+                context
+                    .if_invalid
+                    .extend(scales.if_invalid.clone().map(Excuse::always));
                 let mut raw = reader.finish()?;
                 raw.mapped.doubt = scales.unless_sequential.clone().filter(|_| !is_sequential);
                 Ok(raw)
@@ -179,6 +176,41 @@ impl<'o> Reader<'o> {
             Reader::Operations(reader) => reader.add(row, line),
         }
     }
+}
+
+/// Puts each process in order, if the check needs that. Returns whether it found that only rounding makes operations overlap there.
+fn order_sessions(reader: &mut OperationReader, scales: &Scales, context: &mut ReadContext) -> bool {
+    let trims = context.ignores_real_time && scales.rounding.is_some();
+    let has_transactions = reader.has_transactions();
+    if !trims && !has_transactions && scales.unless_sequential.is_none() {
+        return false;
+    }
+    let slack = scales.rounding.as_ref().and_then(|times| reader.slack(times));
+    let mut sessions = reader.sessions();
+    let Some(overlap) = sessions.overlap() else {
+        return false;
+    };
+    let is_sequential = overlap <= slack.unwrap_or(0);
+    let problem = if !is_sequential {
+        has_transactions
+            .then_some("transactions of one process overlap; record each thread as a process of its own")
+    } else {
+        if trims {
+            sessions.trim();
+        } else if has_transactions {
+            sessions.widen();
+        }
+        ((trims || has_transactions) && sessions.has_unordered_ties())
+            .then_some("operations of one process have equal times; list them in the order in which they ran")
+    };
+    context.if_invalid.extend(problem.map(|problem| Excuse {
+        doubt: Doubt::new(
+            1,
+            format!("the verdict depends on the order within a process, but {problem}"),
+        ),
+        alternative: Some(|one| one.process = one.id as u64),
+    }));
+    is_sequential
 }
 
 /// # Errors
@@ -399,14 +431,21 @@ impl Pass<'_> {
         raw.mapped.initial = initial.or(raw.mapped.initial);
         raw.notes.unused_fields.extend(self.unused.results(paths));
         let about_fields = |if_valid| self.unused.doubt(paths, &raw.sequenced.history, if_valid);
-        context.if_invalid = about_fields(false).or(context.if_invalid.take());
+        context
+            .if_invalid
+            .splice(..0, about_fields(false).map(Excuse::always));
         let doubt = self
             .doubt
             .or(about_initial.filter(|_| context.initial.is_none()))
             .or_else(|| about_fields(context.asks_after_check));
         let (about_swaps, omits_false) =
             unclear_values::omitted_mismatch(&raw, paths, survey, self.plans).unzip();
-        context.about_swaps = about_swaps.clone().filter(|_| layout == Layout::Operations);
+        context.if_invalid.extend(
+            about_swaps
+                .clone()
+                .filter(|_| layout == Layout::Operations)
+                .map(Excuse::failed_swaps),
+        );
         raw.mapped.doubt = doubt
             .or(self.possible_miss.filter(|_| !has_misses))
             .or(about_values)

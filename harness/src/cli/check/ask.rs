@@ -1,8 +1,7 @@
 //! Decides when `check` asks about a file, and writes its mapping.
 
+use perjury_checker::Verdict;
 use perjury_checker::formats::{Notes, ReadContext};
-use perjury_checker::history::PRECONDITION_FAILED;
-use perjury_checker::{Function, Outcome, Verdict};
 use perjury_workloads::recorded::WorkloadModel;
 
 use super::source::{CheckError, HistorySource};
@@ -61,7 +60,7 @@ impl CheckSettings<'_> {
         Ok(advice.trim_start().to_owned())
     }
 
-    /// Asks instead of accusing, if a flag was not used or all compare-and-sets may have failed. The result then has no history,
+    /// Asks instead of accusing, if the reader has a doubt that may explain the violation. The result then has no history,
     /// because a stored copy would lack the doubt.
     pub(super) fn doubt_violation(
         &self,
@@ -69,31 +68,22 @@ impl CheckSettings<'_> {
         context: &mut ReadContext,
     ) -> Result<FileResult, CheckError> {
         let is_invalid = |one: &FileResult| one.findings.iter().any(|one| one.verdict == Verdict::Invalid);
-        if let Some(doubt) = context.if_invalid.take().filter(|_| is_invalid(&checked)) {
-            context.choices = doubt.choices;
-            return Ok(undecided(Default::default(), &doubt.problem));
-        }
-        let Some(doubt) = context.about_swaps.take().filter(|_| is_invalid(&checked)) else {
-            return Ok(checked);
-        };
-        let mut other = checked.reading.clone();
-        for swap in other
-            .history
-            .operations
-            .iter_mut()
-            .filter(|one| one.f == Function::Cas && one.completion.outcome == Outcome::Ok)
+        for excuse in std::mem::take(&mut context.if_invalid)
+            .into_iter()
+            .filter(|_| is_invalid(&checked))
         {
-            (swap.completion.outcome, swap.completion.error) =
-                (Outcome::Fail, Some(PRECONDITION_FAILED.into()));
+            if let Some(change) = excuse.alternative {
+                let mut other = checked.reading.clone();
+                other.history.operations.iter_mut().for_each(change);
+                // The user's own models have neither sessions nor compare-and-sets.
+                if self.own_model.is_some() || is_invalid(&self.check_reading(other)?) {
+                    continue;
+                }
+            }
+            context.choices = excuse.doubt.choices;
+            return Ok(undecided(Default::default(), &excuse.doubt.problem));
         }
-        if is_invalid(&self.check_reading(other)?) {
-            return Ok(checked);
-        }
-        context.choices = doubt.choices;
-        Ok(undecided(
-            Default::default(),
-            &format!("{}; the history is invalid only if they succeeded", doubt.problem),
-        ))
+        Ok(checked)
     }
 }
 

@@ -507,10 +507,23 @@ impl<'a> CheckSettings<'a> {
         if !is_as_promised {
             let args = stored::restore_options(&record, self.model, self.args.clone());
             let loss = stored::restore_conventions(&record, &mut reading).filter(|_| self.model.is_none());
-            let checked = match loss.or_else(|| stored::lost_sessions(&record, &args)) {
+            let lost_sessions = stored::lost_sessions(&record);
+            let mut checked = match loss.or(lost_sessions
+                .clone()
+                .filter(|_| args.expected() == Promise::Sequential))
+            {
                 Some(why) => undecided(reading, &why),
                 None => CheckSettings::new(&args)?.check_usual_responses(reading, notes, &responses)?,
             };
+            // A violation among transactions can rest on their sessions too.
+            if let Some(why) = lost_sessions
+                && self.model.is_none()
+                && model::model_options(self.args).next().is_none()
+                && checked.findings.iter().all(|one| one.verdict == Verdict::Valid)
+                && matches!(run.verdict(), Ok(Some(stored)) if stored.exit_code == exit::VIOLATION)
+            {
+                checked = undecided(checked.reading, &why);
+            }
             let run = Some(run);
             return Ok(FileResult { run, ..checked });
         }

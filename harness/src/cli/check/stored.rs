@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::ValueEnum;
 use perjury_checker::formats::{FileFormat, Reading};
 use perjury_checker::models::NilRead;
-use perjury_checker::quorum::Promise;
+
 use perjury_results::TestRecord;
 
 use super::args::CheckArgs;
@@ -93,9 +93,9 @@ pub fn restore_conventions(test: &TestRecord, reading: &mut Reading) -> Option<S
     Some(format!("{loss}: {}", test.command))
 }
 
-/// Why a stored history cannot be checked for sequential consistency, if that is expected.
-pub fn lost_sessions(test: &TestRecord, args: &CheckArgs) -> Option<String> {
-    (args.expected() == Promise::Sequential && test.settings.contains_key(SPLIT_PROCESSES)).then(|| {
+/// Why a stored history lacks the order within its processes, if it does.
+pub fn lost_sessions(test: &TestRecord) -> Option<String> {
+    test.settings.contains_key(SPLIT_PROCESSES).then(|| {
         format!(
             "this run has renumbered the processes whose operations overlap; check the file again: {}",
             test.command

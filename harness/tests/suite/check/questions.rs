@@ -525,12 +525,16 @@ fn a_stored_run_without_its_sessions_is_not_valid() {
         "client,op,value,start,took_ms\n0,w,1,1,0\n0,w,2,1,1\n0,r,1,2,1\n",
     )
     .expect("a file");
+    let transactions = r#"client;f;value;start;end 0;txn;[["append","x",1]];1;2 0;txn;[["r","x",[]]];2;3"#;
+    fs::write(folder.path().join("t"), transactions.replace(' ', "\n")).expect("a file");
     for (command, code, word) in [
         (
             "check h --field duration=took_ms --expect sequential --store runs",
             1,
             "had written 2 before",
         ),
+        ("check runs/latest", 2, "renumbered"),
+        ("check t --store runs", 1, "process"),
         ("check runs/latest", 2, "renumbered"),
     ] {
         assert_exit(&mut perjury(folder.path(), command), code, &[word]);
@@ -623,6 +627,7 @@ fn transactions_under_different_keys_may_have_their_own_registers() {
 #[test]
 fn rounded_durations_neither_accuse_nor_hide() {
     let sparse = String::from_iter((1..30).map(|n| format!("0,w,{n},{n}000000,3 ")));
+    let crowded = String::from_iter((1..100).map(|n| format!("{n},w,{n},{},3 ", 30 * n)));
     for (names, rows, options, code) in [
         ("start_ms,took_ms", "0,w,1,1,0 0,w,2,10,2 1,r,1,13,0", "", 0),
         ("start_ms,took_ms", "0,w,1,1,0 0,w,2,10,2 1,r,1,14,0", "", 1),
@@ -669,6 +674,28 @@ fn rounded_durations_neither_accuse_nor_hide() {
             2,
         ),
         ("start,took_ms", &format!("{sparse}1,r,28,29500000,3"), "", 2),
+        (
+            "start,took_ms",
+            &format!("{sparse}1,r,28,29500000,3 2,r,1,1000000,3"),
+            "",
+            2,
+        ),
+        ("start_ns,took", &format!("{sparse}1,r,28,29500000,3"), "", 2),
+        ("start,took_ms", &format!("{crowded}0,r,1,3000,3"), "", 2),
+        ("start_ms,took", "0,w,1,1,0 0,w,2,10,2 1,r,1,13,0", "", 0),
+        ("start,took", "0,w,1,1,0 0,w,2,10,2 1,r,1,13,0", "", 1),
+        (
+            "start,took",
+            "0,w,1,1770000000.101,5 0,w,2,1770000000.202,5 1,r,1,1770000000.303,5",
+            "",
+            2,
+        ),
+        (
+            "start_ms,took_ms",
+            "0,r,2,5,0 0,w,2,5,0 0,w,1,1,0",
+            "--expect sequential",
+            2,
+        ),
     ] {
         let (start, duration) = names.split_once(',').expect("two names");
         let file = format!("client,op,value,{names} {rows}").replace(' ', "\n");
@@ -689,6 +716,7 @@ fn a_register_is_requested_by_a_name_or_a_number() {
         (r#"get a {"a":7}"#, 0),
         (r#"get * {"a":7}"#, 1),
         (r#"get 1 {"1":5}"#, 0),
+        ("get 3 {} / get [1,2] [5,6]", 0),
         ("get [1,2] [5,6]", 0),
         ("get [1,2] [6,5]", 1),
         (r#"delete 1 / get  {"2":6,"a":7}"#, 0),
@@ -698,5 +726,31 @@ fn a_register_is_requested_by_a_name_or_a_number() {
             r#"op value output / put {{"1":5,"2":6,"a":7}} / {rows}"#
         ));
         check(&[&file], "h/0 --model multi-register --nil-read absent", code, "");
+    }
+}
+
+#[test]
+fn transactions_are_not_accused_by_an_invented_session_order() {
+    for (columns, rows, code) in [
+        ("start;end", "W;1;10 R;3;5", 2),
+        ("start;end", "W;1;10 R;3;5 E;20;21", 1),
+        ("start;end", "R;5;5 W;5;5 E;1;2", 2),
+        ("start_s;took_us", "W;1.018;2080 R;1.020;10", 0),
+    ] {
+        let rows = rows
+            .replace('W', r#"0;txn;[["append","x",1]]"#)
+            .replace('R', r#"0;txn;[["r","x",[1]]]"#)
+            .replace('E', r#"0;txn;[["r","x",[]]]"#);
+        let option = if columns.contains("took") {
+            "h/0 --field start=start_s --field duration=took_us"
+        } else {
+            "h/0"
+        };
+        check(
+            &[&format!("client;f;value;{columns} {rows}").replace(' ', "\n")],
+            option,
+            code,
+            "",
+        );
     }
 }
