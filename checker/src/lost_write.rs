@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use crate::history::access::{is_ok, read_value, written_value};
 use crate::history::final_phase::FinalPhase;
-use crate::history::{Function, History, Operation, Value};
+use crate::history::{Function, History, Operation, Outcome, Value};
 use crate::verdict::Witness;
 use crate::words;
 
 /// The final reads of a history of registers.
 pub(crate) struct FinalReads<'h> {
     after: u64,
-    /// The nodes that served any.
+    /// The nodes that served any, except those that then redirected or rejected them, as a deposed leader does.
     nodes: BTreeSet<&'h Option<Arc<str>>>,
 }
 
@@ -30,17 +30,24 @@ impl<'h> FinalReads<'h> {
     /// `None` unless the history marks its final reads.
     pub(crate) fn of(history: &'h History) -> Option<Self> {
         let phase = Some(FinalPhase::of(history, [])).filter(|phase| phase.is_recorded)?;
-        let mut reads = FinalReads {
-            after: phase.after.index,
-            nodes: BTreeSet::new(),
-        };
-        let all = history.operations.iter().filter(|one| reads.contains(one));
-        reads.nodes = all.map(|read| &read.completion.node).collect();
-        Some(reads)
+        let (after, mut nodes) = (phase.after.index, BTreeSet::new());
+        for read in history
+            .operations
+            .iter()
+            .filter(|one| one.f == Function::Read && one.invoked.index > after)
+        {
+            if read.completion.outcome != Outcome::Info {
+                nodes.remove(&read.node);
+            }
+            nodes.extend(read_value(read).map(|_| &read.completion.node));
+        }
+        Some(FinalReads { after, nodes })
     }
 
     fn contains(&self, operation: &Operation) -> bool {
-        read_value(operation).is_some() && operation.invoked.index > self.after
+        read_value(operation).is_some()
+            && operation.invoked.index > self.after
+            && self.nodes.contains(&operation.completion.node)
     }
 
     /// The loss on one key: an acknowledged update, after which every node's final reads returned an older value.

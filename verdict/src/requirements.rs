@@ -228,7 +228,7 @@ pub(crate) static REQUIREMENTS: [Requirement; 12] = [
             );
             Vec::from_iter(none.or(reason(
                 lacks_late_one,
-                "no idempotent operation from before a restart got a response when it was resent",
+                "no idempotent operation from before a restart was resent while the system accepted updates",
             )))
         },
     },

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use perjury_checker::history::access::elements_of;
 use perjury_checker::{Function, Key, Operation, Outcome, Value};
 use perjury_nemesis::Node;
 use perjury_verdict::requests::{Ending, Exchange};
 use perjury_workloads::Call;
+use perjury_workloads::scan::SCAN;
 
 /// All nodes serve a request if each did this often in turn, with no error in between. Once is not enough: the leader moves.
 const ROUNDS: u32 = 3;
@@ -27,8 +29,8 @@ pub(crate) struct Baseline {
     has_deletes: bool,
     /// The keys on which each function last wrote.
     written_keys: BTreeMap<String, VecDeque<Key>>,
-    /// A final read that found data, and its node. Some nodes serve only keys that exist.
-    pub(crate) served_read: Option<(Node, Call)>,
+    /// By function: a read that finds data after the faults, and its node. Some nodes serve only keys that exist.
+    pub(crate) served_reads: BTreeMap<String, (Node, Call)>,
 }
 
 impl Baseline {
@@ -87,6 +89,21 @@ impl Baseline {
         } else if operation.completion.outcome == Outcome::Ok {
             self.reads_lists |= matches!(operation.completion.value, Value::List(_));
             self.read_keys.insert(key.clone());
+        }
+    }
+
+    /// Notes a final read that found data. A scan also shows a key that can be read alone.
+    pub(crate) fn on_final_read(&mut self, f: &str, node: Node, call: &Call, result: &Value) {
+        self.served_reads.insert(f.to_owned(), (node, call.clone()));
+        if let (SCAN, [row, ..]) = (f, elements_of(result))
+            && let Value::Text(key) = elements_of(row).first().unwrap_or(row)
+        {
+            let read = Call {
+                f: Function::Read,
+                key: key.clone(),
+                value: Value::Nil,
+            };
+            self.served_reads.insert("read".to_owned(), (node, read));
         }
     }
 

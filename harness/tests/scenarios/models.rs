@@ -122,8 +122,10 @@ fn forgotten_ids(sandbox: &Sandbox) -> Result<(), Failed> {
     sandbox.edit("inventory.toml", r"\[1, 2\]", "'1'")?;
     sandbox.edit("inventory.toml", "\nrefused", "\nidempotent = 'buy'\nrefused")?;
     sandbox.perjury(KILLS)?.expect(USAGE, &["needs .. request_id"])?;
-    let derived = fs::read_to_string(sandbox.path("inventory.toml"))?
-        .replace("args.n = '1'", "args.u = 'unique', args.n = 'u + 1'");
+    let derived = fs::read_to_string(sandbox.path("inventory.toml"))?.replace(
+        "args.n = '1'",
+        "args.u = 'unique', args.s = 'stock.result', args.n = 'u + s'",
+    );
     fs::write(sandbox.path("derived.toml"), derived)?;
     sandbox
         .perjury("test derived.toml --workload none")?
@@ -140,6 +142,10 @@ class Handler"#;
     sandbox
         .perjury(&TEST.replace("wallet.toml", "inventory.toml --nodes 1"))?
         .expect(0, &[])?;
+    sandbox.perjury(KILLS)?.expect(1, &["stock"])?;
+    // After a start, it serves only reads for a while.
+    let warm_up = "if len(path) == 3 and IDS.setdefault('', time.time()) > time.time() - 0.3:\n        return 503, {}\n    if len(path) < 3:";
+    sandbox.edit("service.py", r"if len\(path\) < 3:", warm_up)?;
     sandbox.perjury(KILLS)?.expect(1, &["stock"])
 }
 
@@ -152,6 +158,19 @@ def handle(db, path, body):
     return apply(db, path, body) if len(CREATES) > 3 else (404, {"detail": "no route"})
 class Handler"#;
     sandbox.edit("service.py", "class Handler", routes)?;
+    sandbox.perjury(KILLS)?.expect(2, &["unusual", "no route"])?;
+    // Without `create`, every object exists.
+    sandbox.edit("inventory.toml", "create .*", "")?;
+    let file = fs::read_to_string(sandbox.path("inventory.toml"))?;
+    fs::write(
+        sandbox.path("inventory.toml"),
+        file.replace("{{ id }}", "{{ key }}"),
+    )?;
+    let implicit = r#"CREATES.extend(path[1:] if db.execute("SELECT 1 FROM objects").fetchall() else [0] * 20)
+    if len(CREATES) < 20:
+        return 404, {"detail": "no route"}
+    db.execute("INSERT OR IGNORE INTO objects VALUES (?, ?)", (path[0], '{"stock": 3}'))"#;
+    sandbox.edit("service.py", r"CREATES\.extend.*", implicit)?;
     sandbox.perjury(KILLS)?.expect(2, &["unusual", "no route"])
 }
 

@@ -165,6 +165,8 @@ fn node_fields(responses: &Responses, history: &History) -> BTreeSet<String> {
 pub(super) struct Comparison<'a> {
     groups: Vec<Group<'a>>,
     ok: Option<&'a str>,
+    /// Whether this is a model without `create`, so that no operation can miss its object.
+    objects_exist: bool,
 }
 
 impl<'a> Comparison<'a> {
@@ -215,6 +217,7 @@ impl<'a> Comparison<'a> {
             }
         }
         Comparison {
+            objects_exist: responses.confirmed > 0 && groups.iter().all(|group| group.form.f != "create"),
             groups,
             ok: responses.ok.as_deref(),
         }
@@ -239,7 +242,8 @@ impl<'a> Comparison<'a> {
             let doubt = tally.doubt() + if is_rare { TOLERATED_SHARE } else { 0.0 };
             (
                 !group.is_confirmed,
-                form.meaning == Meaning::Nothing && self.rejects(group.form, &["write", "add", "append"]),
+                form.meaning == Meaning::Nothing
+                    && self.rejects(group.form, |f| matches!(f, "write" | "add" | "append")),
                 (doubt / TOLERATED_SHARE) as u64,
                 u64::MAX - group.count,
             )
@@ -280,18 +284,18 @@ impl<'a> Comparison<'a> {
         let usual = self.usual(group.form, is_alternative)?;
         // A success has nothing in common with a "not found". And if an absent key has a default, no empty result is usual.
         let found = self.with_value(group).filter(|found| match group.form.is_error {
-            true => self.rejects(group.form, &["create"]),
+            true => self.rejects(group.form, |f| f == "create" || self.objects_exist),
             false => usual.form.is_error || found.probes > 0,
         });
         found.or(Some(usual))
     }
 
-    /// Whether one of these functions got the same response, as an error or besides its usual one. It is then not about an absent key.
-    fn rejects(&self, form: &Form, functions: &[&str]) -> bool {
+    /// Whether a chosen function got the same response, as an error or besides its usual one. It is then not about an absent key.
+    fn rejects(&self, form: &Form, is_chosen: impl Fn(&str) -> bool) -> bool {
         let is_same = |other: &Form| (&other.status, &other.body) == (&form.status, &form.body);
         let forms = self.groups.iter().map(|group| group.form);
         forms
-            .filter(|other| functions.contains(&&*other.f) && is_same(other))
+            .filter(|other| is_chosen(&other.f) && is_same(other))
             .any(|other| match other.meaning {
                 Meaning::Error => true,
                 Meaning::Done => self.usual(other, false).is_some_and(|usual| !is_same(usual.form)),

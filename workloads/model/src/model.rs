@@ -127,7 +127,8 @@ impl Definition {
                     Argument::Choices(all) => all.first().cloned(),
                     Argument::Computed(expression) => expression.evaluate(&bound.clone().into()).ok(),
                 };
-                bound.extend(value.map(|value| (name.as_str(), value)));
+                // One from an earlier call may be the same each time.
+                bound.insert(name, value.unwrap_or(1.into()));
             }
             bound
         }));

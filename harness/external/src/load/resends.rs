@@ -65,7 +65,11 @@ pub struct Resends {
     /// The restarts that no resend has followed yet.
     restarts: Vec<Restart>,
     /// The resends after a restart that await their response.
-    late: BTreeMap<u64, Attempt>,
+    late: BTreeMap<u64, LateAttempt>,
+    /// Those that were rejected. The node may have served only reads yet, so they follow the next acknowledged operation.
+    rejected: Vec<Request>,
+    /// Whether the last response acknowledged an idempotent operation.
+    accepts_updates: bool,
 }
 
 #[derive(Debug)]
@@ -101,6 +105,14 @@ struct Attempt {
     node: String,
 }
 
+#[derive(Debug)]
+struct LateAttempt {
+    request: Request,
+    deadline: Instant,
+    /// Whether the node has just acknowledged an operation, so that a rejection is about this one.
+    is_conclusive: bool,
+}
+
 impl Resends {
     /// No operations yet.
     pub fn new(seed: u64, keeps_sessions: bool, may_lose_writes: bool) -> Self {
@@ -117,6 +129,8 @@ impl Resends {
             indeterminate: Vec::new(),
             restarts: Vec::new(),
             late: BTreeMap::new(),
+            rejected: Vec::new(),
+            accepts_updates: false,
         }
     }
 
@@ -168,8 +182,8 @@ impl Resends {
     }
 
     fn free_client(&self) -> usize {
-        let attempts = self.in_flight.values().chain(self.late.values());
-        let busy = BTreeSet::from_iter(attempts.map(|attempt| attempt.client));
+        let late = self.late.values().map(|attempt| attempt.request.client);
+        let busy = BTreeSet::from_iter(self.in_flight.values().map(|attempt| attempt.client).chain(late));
         (FIRST_CLIENT..usize::MAX)
             .find(|client| !busy.contains(client))
             .expect("a free client")
@@ -210,24 +224,22 @@ impl Resends {
                 Phase::Heal | Phase::Recover => restart.indeterminate.clear(),
                 _ => continue,
             }
-            for request in restart.acknowledged.into_iter().chain(restart.indeterminate) {
-                self.resent += 1;
-                let (id, client, node) = (FIRST_ID + self.resent, self.free_client(), node.to_string());
-                let attempt = Attempt {
-                    operation: request.id,
-                    client,
-                    deadline: now + Duration::from_millis(request.timeout_ms),
-                    node: node.clone(),
-                };
-                self.late.insert(id, attempt);
-                due.push(Request {
-                    id,
-                    client,
-                    node,
-                    connection: None,
-                    ..request
-                });
-            }
+            due.extend(restart.acknowledged.into_iter().chain(restart.indeterminate));
+        }
+
+        if self.accepts_updates && self.phase == Phase::Main {
+            due.append(&mut self.rejected);
+        }
+        for request in &mut due {
+            self.resent += 1;
+            (request.id, request.client) = (FIRST_ID + self.resent, self.free_client());
+            (request.node, request.connection) = (node.to_string(), None);
+            let attempt = LateAttempt {
+                request: request.clone(),
+                deadline: now + Duration::from_millis(request.timeout_ms),
+                is_conclusive: self.accepts_updates,
+            };
+            self.late.insert(request.id, attempt);
         }
         due
     }
@@ -276,7 +288,14 @@ impl Resends {
         // A driver need not say whether its node has responded.
         let was_sent = !response.fail.as_deref().is_some_and(is_unsent);
         let is_answered = response.ok || response.responded.unwrap_or(was_sent);
-        let is_late = self.late.remove(&response.id).is_some();
+        self.accepts_updates = false;
+        let is_late = match self.late.remove(&response.id) {
+            Some(late) if !(response.ok || late.is_conclusive) => {
+                self.rejected.push(late.request);
+                return None;
+            }
+            late => late.is_some(),
+        };
         let is_resend = self
             .in_flight
             .get(&response.id)
@@ -338,6 +357,7 @@ impl Resends {
         let request = self.open.remove(&id)?.request;
         if result.ok {
             self.counts.get_or_insert_default();
+            self.accepts_updates = true;
             self.acknowledged.push_back(request);
             self.acknowledged
                 .drain(..self.acknowledged.len().saturating_sub(REMEMBERED));

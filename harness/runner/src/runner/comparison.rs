@@ -11,6 +11,7 @@ use perjury_nemesis::Node;
 use perjury_verdict::requests::{Ending, Exchange, Stage};
 use perjury_verdict::{Circumstance, Failure, Incident};
 use perjury_workloads::Call;
+use perjury_workloads::scan::{DELETE_RANGE, SCAN};
 
 use super::exchanges::function_of;
 use super::recovery::WriteCheck;
@@ -45,13 +46,13 @@ pub(super) struct Comparison {
 impl Runner {
     /// Called when the final reads have succeeded.
     pub(super) fn compare_reads(&mut self, out: &mut Vec<Action>) {
-        let read = self
+        let reads = self
             .baseline
-            .served_read
-            .as_ref()
+            .served_reads
+            .iter()
             .filter(|_| !self.has_own_operations());
-        let series = read.map(|(node, read)| self.plan_series(function_of(read), *node, false));
-        self.begin_comparison(series.unwrap_or_default(), out);
+        let series = reads.flat_map(|(f, (node, _))| self.plan_series(f, *node, false));
+        self.begin_comparison(series.collect(), out);
     }
 
     /// Called when the cluster has accepted the last write.
@@ -72,7 +73,11 @@ impl Runner {
                     .exchanges
                     .iter()
                     .any(|one| one.ending == Ending::Mismatch);
-            if is_readable && (is_repeatable || f == last || f == "delete" && !self.has_own_operations()) {
+            if is_readable
+                && (is_repeatable
+                    || f == last
+                    || matches!(f, "delete" | DELETE_RANGE) && !self.has_own_operations())
+            {
                 series.extend(self.plan_series(f, leader, !is_repeatable));
             }
         }
@@ -200,7 +205,15 @@ impl Runner {
 
     fn choose_call(&mut self, client: usize, series: &Series) -> Option<Call> {
         if self.write_check.is_none() {
-            return Some(self.baseline.served_read.clone()?.1);
+            return Some(self.baseline.served_reads.get(&series.f)?.1.clone());
+        }
+        if series.f == DELETE_RANGE && !self.has_own_operations() {
+            // The workload chooses it too rarely.
+            let scan = self.baseline.served_reads.get(SCAN)?.1.clone();
+            return Some(Call {
+                f: DELETE_RANGE.into(),
+                ..scan
+            });
         }
         let call = self.find_call(client, |call| function_of(call) == series.f)?;
         let mut call = self.with_writable_key(call);
@@ -238,6 +251,8 @@ impl Runner {
             let series = &mut comparison.series[position];
             let is_legal = |error: &str| match series.target {
                 Target::Follower => self.accepts_follower(series),
+                // The range may be empty by now, and a store may reject that.
+                _ if f == DELETE_RANGE => self.last_server_error(series).is_none(),
                 _ => error == PRECONDITION_FAILED,
             };
             let error = end.error.as_deref().filter(|error| !is_legal(error));

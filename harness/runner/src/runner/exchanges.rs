@@ -8,6 +8,7 @@ use perjury_nemesis::Node;
 use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
 use perjury_verdict::{Circumstance, Incident};
 use perjury_workloads::Call;
+use perjury_workloads::scan::SCAN;
 
 use crate::clients::{OpenOperation, Purpose};
 use crate::options::MS;
@@ -46,7 +47,7 @@ pub(super) fn function_of(call: &Call) -> &str {
 fn found_nothing(f: &str, result: &Value) -> bool {
     match (f, result) {
         ("read", Value::Nil) => true,
-        ("read", Value::List(items)) => items.is_empty(),
+        ("read" | SCAN, Value::List(items)) => items.is_empty(),
         (READ_ONLY_TXN, Value::List(steps)) => steps.iter().all(|step| {
             matches!(step, Value::List(step) if step.last().is_some_and(|read| found_nothing("read", read)))
         }),
@@ -145,8 +146,10 @@ impl Runner {
         if matches!(answer, Answer::Ok { value, .. } if found_nothing(f, value)) {
             return self.seen.requests.record(exchange);
         }
-        if stage == Stage::FinalRead && exchange.ending == Ending::Ok && matches!(f, "read" | READ_ONLY_TXN) {
-            self.baseline.served_read = Some((asked, open.call.clone()));
+        if let (Stage::FinalRead, "read" | READ_ONLY_TXN | SCAN, Answer::Ok { value, .. }) =
+            (stage, f, answer)
+        {
+            self.baseline.on_final_read(f, asked, &open.call, value);
         }
         if matches!(f, "read" | READ_ONLY_TXN)
             && exchange.ending == Ending::Ok

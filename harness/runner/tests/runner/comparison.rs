@@ -212,3 +212,29 @@ fn releases_that_fail_for_good_are_not_valid() {
         "{verdict:?}"
     );
 }
+
+#[test]
+fn each_request_of_the_scan_workload_is_compared() {
+    for (f, percent, error, is_degraded) in [
+        ("scan", 75, "500", true),
+        ("read", 75, "500", true),
+        ("delete_range", 100, "500", true),
+        ("delete_range", 100, "404 no keys", false),
+    ] {
+        let scenario = Scenario {
+            workload: "scan",
+            ..Scenario::default()
+        };
+        let rng = RefCell::new(stream(1, "failures"));
+        let finished = scenario.run(|now_ms, attempt| {
+            (now_ms > END_MS && attempt.call.f.name() == f && rng.borrow_mut().random_ratio(percent, 100))
+                .then(|| unknown(error))
+        });
+        let is_about_it = |one: &Failure| matches!(one, Failure::Degraded { f: other, .. } if other == f);
+        assert_eq!(
+            finished.failures.iter().any(is_about_it),
+            is_degraded,
+            "{f}: {error}"
+        );
+    }
+}

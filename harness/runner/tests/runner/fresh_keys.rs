@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use perjury_checker::{Function, Key, Operation, Value};
+use perjury_nemesis::Node;
 use perjury_runner::{Answer, Attempt, FinishedTest, Receipt};
 use perjury_verdict::ExcuseKind;
 
@@ -202,9 +203,17 @@ fn a_store_with_few_slots_is_unknown_and_keeps_its_counterexample() {
 
 #[test]
 fn a_write_is_lost_only_if_every_node_misses_it() {
-    for (last_node, is_lost) in [(2, false), (3, true)] {
+    for (last_node, is_deposed, is_lost) in [(2, false, false), (3, false, true), (2, true, true)] {
+        let served = Cell::new(0);
         let finished = run(1, |now_ms, attempt, _| {
-            (now_ms > END_MS && !attempt.call.writes() && attempt.node.0 <= last_node).then(success)
+            let is_late_read = now_ms > END_MS && !attempt.call.writes();
+            if is_deposed && is_late_read && attempt.node.0 == 3 && served.replace(served.get() + 1) > 5 {
+                return Some(Answer::Unavailable {
+                    error: "moved".into(),
+                    leader: Some(Node(1)),
+                });
+            }
+            (is_late_read && attempt.node.0 <= last_node).then(success)
         });
         let record = finished
             .summarize(&Default::default())

@@ -12,6 +12,7 @@ use perjury_runner::{
 };
 use perjury_verdict::requests::Contact;
 use perjury_workloads::GapKind;
+use perjury_workloads::scan::{Claim, Feature, ScanWorkload};
 
 pub const MS: u64 = 1_000_000;
 pub const END_MS: u64 = 6_000;
@@ -85,7 +86,15 @@ impl Scenario {
             external: Some(self.external),
             ..Options::default()
         };
-        let workload = perjury_workloads::build(self.workload, &Default::default()).expect("a workload");
+        let workload = match self.workload {
+            "scan" => Box::new(ScanWorkload::new(
+                Claim::PerKey,
+                [Feature::DeleteRange].into(),
+                [].into(),
+                &Default::default(),
+            )),
+            name => perjury_workloads::build(name, &Default::default()).expect("a workload"),
+        };
         let mut runner =
             Runner::new(options, workload, Plan::parse(&plan, 3).expect("a plan")).expect("valid options");
         let (times, mut inputs): (Vec<_>, Vec<_>) =
@@ -114,11 +123,14 @@ impl Scenario {
                     Action::Send(attempt) => {
                         let (mut answer, receipt, took_ms) = respond(now_ns / MS, &attempt);
                         if let Answer::Ok { value, .. } = &mut answer
-                            && self.workload == "register"
+                            && matches!(self.workload, "register" | "scan")
                             && !attempt.call.writes()
                             && now_ns / MS >= self.empty_until_ms
                         {
-                            *value = Value::Int(1);
+                            *value = match attempt.call.f.name() {
+                                "scan" => vec![Value::Text(format!("{}0", attempt.call.key).into())].into(),
+                                _ => Value::Int(1),
+                            };
                         }
                         let attempt = attempt.id;
                         (
