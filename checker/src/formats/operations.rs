@@ -184,7 +184,7 @@ fn is_entry_of(name: &Value, result: &Value) -> bool {
             matches!(elements_of(entry), [key, _] if to_text(key) == to_text(name))
         }
         (Value::Text(name), []) => !name.is_empty() && matches!(result, Value::Nil | Value::List(_)),
-        (Value::Int(number), []) => *number != 0 && matches!(result, Value::List(_)),
+        (Value::Int(number), []) => *number > 0 && matches!(result, Value::List(_)),
         _ => false,
     }
 }

@@ -437,13 +437,23 @@ impl Transactions {
             .filter(|one| is_transaction(one))
             .collect();
         ended.sort_by_key(|operation| operation.completion.at.map_or(u64::MAX, |at| at.index));
+        let mut last_process = ended.iter().map(|one| one.process).max().unwrap_or(0);
+        let mut last_ends = FxHashMap::default();
         for operation in ended {
             let completion = &operation.completion;
+            let mut process = operation.process;
+            if completion.outcome != Outcome::Info {
+                last_ends.insert(process, completion.at.map_or(0, |at| at.index));
+            } else if last_ends.get(&process) > Some(&operation.invoked.index) {
+                // Its process went on without waiting for it, so it does not follow the transactions that ended first.
+                last_process = last_process.wrapping_add(1);
+                process = last_process;
+            }
             let node = completion.node.as_deref().or(operation.node.as_deref());
             let invoked = transactions.has_real_time().then_some(operation.invoked);
             transactions.begin_transaction(
                 operation.id,
-                operation.process,
+                process,
                 node,
                 invoked,
                 completion.at,

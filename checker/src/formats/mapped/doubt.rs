@@ -19,15 +19,15 @@ pub struct Doubt {
 
 /// A doubt that makes a violation unknown.
 #[doc(hidden)]
-pub struct Excuse {
+pub struct ViolationDoubt {
     pub doubt: Doubt,
     /// Another way to read each operation. The violation stands if the history is then invalid too.
     pub alternative: Option<fn(&mut Operation)>,
 }
 
-impl Excuse {
+impl ViolationDoubt {
     pub(super) fn always(doubt: Doubt) -> Self {
-        Excuse {
+        ViolationDoubt {
             doubt,
             alternative: None,
         }
@@ -36,7 +36,7 @@ impl Excuse {
     /// For compare-and-sets without an outcome, which count as successful.
     pub(super) fn failed_swaps(mut doubt: Doubt) -> Self {
         doubt.problem += "; the history is invalid only if they succeeded";
-        Excuse {
+        ViolationDoubt {
             doubt,
             alternative: Some(|one| {
                 if one.f == Function::Cas && one.completion.outcome == Outcome::Ok {

@@ -18,8 +18,8 @@ const MIN_RECORDS: usize = 20;
 /// Units differ by a factor of 1,000, so starts in a finer one make each process seem busy for less than this share of the time.
 const IDLE: f64 = 1.0 / 500.0;
 
-/// Threads may share a process, or have none.
-const MIN_PROCESSES: usize = 25;
+/// How many threads there may be if the records do not distinguish them.
+const ASSUMED_PROCESSES: usize = 25;
 
 /// The starts and durations of the first records.
 #[derive(Default)]
@@ -39,6 +39,8 @@ pub(super) struct Scales {
     pub rounding: Option<[String; 2]>,
     /// The starts may have a larger unit. The operations of a process would then overlap.
     pub unless_sequential: Option<Doubt>,
+    /// Whether nothing suggests different units, so that only such an overlap raises that doubt.
+    pub look_alike: bool,
     /// They may have a smaller one, so that operations end too early.
     pub if_invalid: Option<Doubt>,
 }
@@ -78,8 +80,10 @@ impl Sample {
             .iter()
             .map(|(_, duration)| duration + precision)
             .sum();
-        self.numbers.len() >= MIN_RECORDS
-            && busy < IDLE * span * self.processes.len().max(MIN_PROCESSES) as f64
+        let processes = Some(self.processes.len())
+            .filter(|count| *count > 1)
+            .unwrap_or(ASSUMED_PROCESSES);
+        self.numbers.len() >= MIN_RECORDS && busy < IDLE * span * processes as f64
     }
 
     /// Also gives the paths their precision, and a duration without a unit that of its start.
@@ -93,6 +97,7 @@ impl Sample {
         let number = first.parse::<f64>().ok();
         let [start, duration] = paths.all.get_disjoint_mut(pair).ok()?;
         let since_1970 = number.and_then(unit_since_1970);
+        let look_alike = duration.unit.is_none() && (start.decimals == 0 || duration.decimals > 0);
         let (may_be_larger, may_be_smaller) = if let Some(unit) = duration.unit {
             let is_unclear = number.is_some_and(|first| clear_unit(first, start, unit).is_none())
                 && since_1970 != Some(unit);
@@ -104,9 +109,14 @@ impl Sample {
             // Other numbers may be logical times, which are exact.
             let unit = number.and(start.unit.or(since_1970).or((start.decimals > 0).then_some(1e9)))?;
             duration.unit = Some(unit);
+            let has_fractional_seconds = unit == 1e9 && start.decimals > 0;
+            if has_fractional_seconds && !look_alike {
+                // Rounding up to whole seconds would hide the overlaps that milliseconds cause.
+                duration.decimals = start.decimals;
+            }
             (
-                since_1970 == Some(1e9) && start.decimals > 0 && duration.decimals == 0,
-                unit < 1e6,
+                has_fractional_seconds,
+                unit < 1e6 || has_fractional_seconds && !look_alike,
             )
         };
         let end = rounded_end(
@@ -124,6 +134,7 @@ impl Sample {
         };
         Some(Scales {
             rounding: Some([first, end]),
+            look_alike,
             unless_sequential: may_be_larger.then(doubt),
             if_invalid: (may_be_smaller && self.is_sparse(duration)).then(doubt),
         })

@@ -32,7 +32,7 @@ use super::values::{quote, spelling};
 use super::{FileFormat, FormatError, Parts, RawHistory, ReadOptions};
 use crate::history::{Function, Value};
 
-use doubt::Excuse;
+use doubt::ViolationDoubt;
 use durations::Scales;
 use names::Flag;
 use outcome::Record;
@@ -72,7 +72,7 @@ pub struct ReadContext<'c> {
     /// Whether the caller asks `if_invalid`. Otherwise, such a doubt about an unused field is an error.
     pub asks_after_check: bool,
     /// The doubts that matter only for a violation.
-    pub if_invalid: Vec<Excuse>,
+    pub if_invalid: Vec<ViolationDoubt>,
     /// The files that the input joins, if any.
     pub parts: Parts,
 }
@@ -152,10 +152,10 @@ impl<'o> Reader<'o> {
         match self {
             Reader::Events(reader) => reader.finish(),
             Reader::Operations(mut reader) => {
-                let is_sequential = order_sessions(&mut reader, scales, context);
+                let is_sequential = order_sessions(&mut reader, scales, context).unwrap_or(scales.look_alike);
                 context
                     .if_invalid
-                    .extend(scales.if_invalid.clone().map(Excuse::always));
+                    .extend(scales.if_invalid.clone().map(ViolationDoubt::always));
                 let mut raw = reader.finish()?;
                 raw.mapped.doubt = scales.unless_sequential.clone().filter(|_| !is_sequential);
                 Ok(raw)
@@ -178,39 +178,35 @@ impl<'o> Reader<'o> {
     }
 }
 
-/// Puts each process in order, if the check needs that. Returns whether it found that only rounding makes operations overlap there.
-fn order_sessions(reader: &mut OperationReader, scales: &Scales, context: &mut ReadContext) -> bool {
-    let trims = context.ignores_real_time && scales.rounding.is_some();
+/// Puts each process in order, if the check needs that. Returns whether only rounding makes its operations overlap, if that is known.
+fn order_sessions(reader: &mut OperationReader, scales: &Scales, context: &mut ReadContext) -> Option<bool> {
     let has_transactions = reader.has_transactions();
-    if !trims && !has_transactions && scales.unless_sequential.is_none() {
-        return false;
+    let needs_order = context.ignores_real_time || has_transactions;
+    if !needs_order && scales.unless_sequential.is_none() {
+        return None;
     }
     let slack = scales.rounding.as_ref().and_then(|times| reader.slack(times));
     let mut sessions = reader.sessions();
-    let Some(overlap) = sessions.overlap() else {
-        return false;
-    };
-    let is_sequential = overlap <= slack.unwrap_or(0);
-    let problem = if !is_sequential {
-        has_transactions
-            .then_some("transactions of one process overlap; record each thread as a process of its own")
+    let is_sequential = sessions.overlap()? <= slack.unwrap_or(0);
+    if is_sequential && context.ignores_real_time {
+        sessions.trim();
+    } else if is_sequential && has_transactions {
+        sessions.widen();
+    }
+    let problem = if has_transactions && !is_sequential {
+        Some("transactions of one process overlap; record each thread as a process of its own")
     } else {
-        if trims {
-            sessions.trim();
-        } else if has_transactions {
-            sessions.widen();
-        }
-        ((trims || has_transactions) && sessions.has_unordered_ties())
+        (needs_order && sessions.has_unordered_ties())
             .then_some("operations of one process have equal times; list them in the order in which they ran")
     };
-    context.if_invalid.extend(problem.map(|problem| Excuse {
+    context.if_invalid.extend(problem.map(|problem| ViolationDoubt {
         doubt: Doubt::new(
             1,
             format!("the verdict depends on the order within a process, but {problem}"),
         ),
         alternative: Some(|one| one.process = one.id as u64),
     }));
-    is_sequential
+    Some(is_sequential)
 }
 
 /// # Errors
@@ -433,7 +429,7 @@ impl Pass<'_> {
         let about_fields = |if_valid| self.unused.doubt(paths, &raw.sequenced.history, if_valid);
         context
             .if_invalid
-            .splice(..0, about_fields(false).map(Excuse::always));
+            .splice(..0, about_fields(false).map(ViolationDoubt::always));
         let doubt = self
             .doubt
             .or(about_initial.filter(|_| context.initial.is_none()))
@@ -444,7 +440,7 @@ impl Pass<'_> {
             about_swaps
                 .clone()
                 .filter(|_| layout == Layout::Operations)
-                .map(Excuse::failed_swaps),
+                .map(ViolationDoubt::failed_swaps),
         );
         raw.mapped.doubt = doubt
             .or(self.possible_miss.filter(|_| !has_misses))

@@ -66,8 +66,10 @@ pub struct Resends {
     restarts: Vec<Restart>,
     /// The resends after a restart that await their response.
     late: BTreeMap<u64, LateAttempt>,
-    /// Those that were rejected. The node may have served only reads yet, so they follow the next acknowledged operation.
+    /// Those that were rejected. Their node may have served only reads yet, so they follow its next acknowledgement.
     rejected: Vec<Request>,
+    /// A follower never acknowledges one, so they also go to the next node that does.
+    for_leader: Vec<Request>,
     /// Whether the last response acknowledged an idempotent operation.
     accepts_updates: bool,
 }
@@ -130,6 +132,7 @@ impl Resends {
             restarts: Vec::new(),
             late: BTreeMap::new(),
             rejected: Vec::new(),
+            for_leader: Vec::new(),
             accepts_updates: false,
         }
     }
@@ -228,7 +231,12 @@ impl Resends {
         }
 
         if self.accepts_updates && self.phase == Phase::Main {
-            due.append(&mut self.rejected);
+            due.extend(self.rejected.extract_if(.., |one| one.node == node.to_string()));
+            due.extend(
+                self.for_leader
+                    .drain(..)
+                    .filter(|one| one.node != node.to_string()),
+            );
         }
         for request in &mut due {
             self.resent += 1;
@@ -291,6 +299,7 @@ impl Resends {
         self.accepts_updates = false;
         let is_late = match self.late.remove(&response.id) {
             Some(late) if !(response.ok || late.is_conclusive) => {
+                self.for_leader.push(late.request.clone());
                 self.rejected.push(late.request);
                 return None;
             }
@@ -487,6 +496,48 @@ mod tests {
                 Some(expected.len() as u64)
             );
         }
+    }
+
+    #[test]
+    fn a_rejected_resend_is_repeated_at_its_node_and_counts_only_then() {
+        let (mut resends, now) = (Resends::new(1, false, false), Instant::now());
+        resends.phase = Phase::Main;
+        let respond = |resends: &mut Resends, id, ok| {
+            resends.on_response(
+                Response {
+                    id,
+                    ok,
+                    ..Response::default()
+                },
+                now,
+            )
+        };
+        let complete = |resends: &mut Resends, id, ok| {
+            resends.begin(
+                Request {
+                    id,
+                    request_id: Some(id.to_string()),
+                    ..Request::default()
+                },
+                now,
+            );
+            respond(resends, id, ok);
+        };
+        complete(&mut resends, 1, false);
+        resends.on_restart(Some(Node(1)));
+        let first = resends.take_late(Node(1), now).remove(0);
+        respond(&mut resends, first.id, false);
+        assert!(resends.take_late(Node(1), now).is_empty());
+        assert_eq!(resends.counts.map(|counts| counts.after_restart), Some(0));
+        for (id, node, count) in [(2, 2, 1), (3, 2, 0), (4, 1, 1), (5, 1, 0)] {
+            complete(&mut resends, id, true);
+            let late = resends.take_late(Node(node), now);
+            assert_eq!(late.len(), count, "after operation {id}");
+            for request in late {
+                respond(&mut resends, request.id, false);
+            }
+        }
+        assert_eq!(resends.counts.map(|counts| counts.after_restart), Some(2));
     }
 
     #[test]

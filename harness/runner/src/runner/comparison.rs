@@ -252,7 +252,9 @@ impl Runner {
             let is_legal = |error: &str| match series.target {
                 Target::Follower => self.accepts_follower(series),
                 // The range may be empty by now, and a store may reject that.
-                _ if f == DELETE_RANGE => self.last_server_error(series).is_none(),
+                _ if f == DELETE_RANGE => self
+                    .last_exchange(series)
+                    .is_some_and(|one| one.has_response() && !one.may_be_server_error()),
                 _ => error == PRECONDITION_FAILED,
             };
             let error = end.error.as_deref().filter(|error| !is_legal(error));
@@ -279,11 +281,14 @@ impl Runner {
         self.comparison = Some(comparison);
     }
 
-    fn last_server_error(&self, series: &Series) -> Option<&Exchange> {
+    fn last_exchange(&self, series: &Series) -> Option<&Exchange> {
         let all = self.seen.requests.of(Stage::Comparison);
         let own = all.filter(|one| one.node == series.node && one.f.as_ref() == Some(&series.f));
         own.max_by_key(|one| one.last_at)
-            .filter(|one| one.may_be_server_error())
+    }
+
+    fn last_server_error(&self, series: &Series) -> Option<&Exchange> {
+        self.last_exchange(series).filter(|one| one.may_be_server_error())
     }
 
     /// Whether a follower's last response may be that of a healthy one.

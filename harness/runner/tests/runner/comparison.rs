@@ -219,6 +219,7 @@ fn each_request_of_the_scan_workload_is_compared() {
         ("scan", 75, "500", true),
         ("read", 75, "500", true),
         ("delete_range", 100, "500", true),
+        ("delete_range", 100, "timeout", true),
         ("delete_range", 100, "404 no keys", false),
     ] {
         let scenario = Scenario {

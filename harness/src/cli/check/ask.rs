@@ -68,11 +68,11 @@ impl CheckSettings<'_> {
         context: &mut ReadContext,
     ) -> Result<FileResult, CheckError> {
         let is_invalid = |one: &FileResult| one.findings.iter().any(|one| one.verdict == Verdict::Invalid);
-        for excuse in std::mem::take(&mut context.if_invalid)
+        for open in std::mem::take(&mut context.if_invalid)
             .into_iter()
             .filter(|_| is_invalid(&checked))
         {
-            if let Some(change) = excuse.alternative {
+            if let Some(change) = open.alternative {
                 let mut other = checked.reading.clone();
                 other.history.operations.iter_mut().for_each(change);
                 // The user's own models have neither sessions nor compare-and-sets.
@@ -80,8 +80,8 @@ impl CheckSettings<'_> {
                     continue;
                 }
             }
-            context.choices = excuse.doubt.choices;
-            return Ok(undecided(Default::default(), &excuse.doubt.problem));
+            context.choices = open.doubt.choices;
+            return Ok(undecided(Default::default(), &open.doubt.problem));
         }
         Ok(checked)
     }

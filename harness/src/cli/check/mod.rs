@@ -515,12 +515,8 @@ impl<'a> CheckSettings<'a> {
                 Some(why) => undecided(reading, &why),
                 None => CheckSettings::new(&args)?.check_usual_responses(reading, notes, &responses)?,
             };
-            // A violation among transactions can rest on their sessions too.
-            if let Some(why) = lost_sessions
-                && self.model.is_none()
-                && model::model_options(self.args).next().is_none()
-                && checked.findings.iter().all(|one| one.verdict == Verdict::Valid)
-                && matches!(run.verdict(), Ok(Some(stored)) if stored.exit_code == exit::VIOLATION)
+            if let Some(why) =
+                lost_sessions.filter(|_| stored::passes_without_sessions(&run, &checked.findings))
             {
                 checked = undecided(checked.reading, &why);
             }

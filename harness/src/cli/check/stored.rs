@@ -6,7 +6,9 @@ use clap::ValueEnum;
 use perjury_checker::formats::{FileFormat, Reading};
 use perjury_checker::models::NilRead;
 
-use perjury_results::TestRecord;
+use perjury_checker::transactions::{IsolationLevel, Order};
+use perjury_checker::{Finding, Verdict};
+use perjury_results::{RunFolder, TestRecord};
 
 use super::args::CheckArgs;
 use super::model::Model;
@@ -101,6 +103,23 @@ pub fn lost_sessions(test: &TestRecord) -> Option<String> {
             test.command
         )
     })
+}
+
+/// Whether an isolation level with session order holds, which the check of the file itself has not shown.
+pub fn passes_without_sessions(run: &RunFolder, findings: &[Finding]) -> bool {
+    let stored = run
+        .verdict()
+        .ok()
+        .flatten()
+        .map(|one| one.findings.clone())
+        .unwrap_or_default();
+    let holds = |level: IsolationLevel, all: &[Finding]| {
+        all.iter()
+            .any(|one| one.property == level.name() && one.verdict == Verdict::Valid)
+    };
+    let is_shown = |level| IsolationLevel::all().any(|other| other.implies(level) && holds(other, &stored));
+    IsolationLevel::all()
+        .any(|level| level.order() != Order::Free && holds(level, findings) && !is_shown(level))
 }
 
 /// Adds the stored options that were not given again. A model that is given gets only those that it takes.

@@ -535,6 +535,12 @@ fn a_stored_run_without_its_sessions_is_not_valid() {
         ),
         ("check runs/latest", 2, "renumbered"),
         ("check t --store runs", 1, "process"),
+        (
+            "check runs/latest --isolation strong-session-serializable",
+            2,
+            "renumbered",
+        ),
+        ("check runs/latest --isolation serializable", 0, ""),
         ("check runs/latest", 2, "renumbered"),
     ] {
         assert_exit(&mut perjury(folder.path(), command), code, &[word]);
@@ -683,6 +689,31 @@ fn rounded_durations_neither_accuse_nor_hide() {
         ("start_ns,took", &format!("{sparse}1,r,28,29500000,3"), "", 2),
         ("start,took_ms", &format!("{crowded}0,r,1,3000,3"), "", 2),
         ("start_ms,took", "0,w,1,1,0 0,w,2,10,2 1,r,1,13,0", "", 0),
+        ("start,took", "0,w,1,1.101,1 0,w,2,1.202,0 1,r,1,1.303,0", "", 2),
+        (
+            "start,took",
+            "0,w,1,1.101,5.2 0,w,2,1.202,5.1 1,r,1,1.303,5.3",
+            "",
+            2,
+        ),
+        (
+            "start,took",
+            "0,w,1,1.101,0.005 1,w,2,1.202,0.005 2,r,1,1.303,0.005",
+            "",
+            1,
+        ),
+        (
+            "start_ns,took",
+            &format!("{}1,r,28,29500000,9000", sparse.replace(",3 ", ",9000 ")),
+            "",
+            1,
+        ),
+        (
+            "start,took",
+            "0,r,2,5,0 0,w,2,5,0 0,w,1,1,0",
+            "--expect sequential",
+            2,
+        ),
         ("start,took", "0,w,1,1,0 0,w,2,10,2 1,r,1,13,0", "", 1),
         (
             "start,took",
@@ -717,6 +748,7 @@ fn a_register_is_requested_by_a_name_or_a_number() {
         (r#"get * {"a":7}"#, 1),
         (r#"get 1 {"1":5}"#, 0),
         ("get 3 {} / get [1,2] [5,6]", 0),
+        ("get -1 {}", 1),
         ("get [1,2] [5,6]", 0),
         ("get [1,2] [6,5]", 1),
         (r#"delete 1 / get  {"2":6,"a":7}"#, 0),
@@ -733,6 +765,8 @@ fn a_register_is_requested_by_a_name_or_a_number() {
 fn transactions_are_not_accused_by_an_invented_session_order() {
     for (columns, rows, code) in [
         ("start;end", "W;1;10 R;3;5", 2),
+        ("start;end", "W;1; R;3;5", 0),
+        ("start;end", "R;1;2 W;3; R;4;5", 1),
         ("start;end", "W;1;10 R;3;5 E;20;21", 1),
         ("start;end", "R;5;5 W;5;5 E;1;2", 2),
         ("start_s;took_us", "W;1.018;2080 R;1.020;10", 0),
