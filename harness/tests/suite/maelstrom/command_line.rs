@@ -121,7 +121,7 @@ fn invalid_and_unsupported_options_are_rejected_with_a_reason() {
         ("--bin nowhere", "--bin nowhere: No such file"),
         ("--bin node.py", "chmod +x node.py"),
         ("--latency 10", "add --bin"),
-        ("stray", "unexpected argument 'stray'"),
+        ("stray", "unknown system"),
         ("--bin 'my node' --nodes a,b", "n1,n2,n3"),
         ("--bin 'my node' --node n1", "--node-count 3"),
         ("--bin 'my node' --username root", "SSH"),
