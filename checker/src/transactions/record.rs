@@ -135,7 +135,7 @@ pub enum Object {
 /// data written, not on how often it was read.
 #[derive(Clone, Debug, Default)]
 pub struct Transactions {
-    /// In completion order.
+    /// In completion order. An indeterminate one may be earlier, since this is also the order within each process.
     pub(super) frames: Vec<TransactionHeader>,
     steps: Vec<MicroOp>,
     pub(super) key_names: ValueInterner,
@@ -431,29 +431,13 @@ impl Transactions {
             timeless: !history.has_real_time(),
             ..Transactions::default()
         };
-        let mut ended: Vec<&Operation> = history
-            .operations
-            .iter()
-            .filter(|one| is_transaction(one))
-            .collect();
-        ended.sort_by_key(|operation| operation.completion.at.map_or(u64::MAX, |at| at.index));
-        let mut last_process = ended.iter().map(|one| one.process).max().unwrap_or(0);
-        let mut last_ends = FxHashMap::default();
-        for operation in ended {
+        for operation in in_completion_order(history) {
             let completion = &operation.completion;
-            let mut process = operation.process;
-            if completion.outcome != Outcome::Info {
-                last_ends.insert(process, completion.at.map_or(0, |at| at.index));
-            } else if last_ends.get(&process) > Some(&operation.invoked.index) {
-                // Its process went on without waiting for it, so it does not follow the transactions that ended first.
-                last_process = last_process.wrapping_add(1);
-                process = last_process;
-            }
             let node = completion.node.as_deref().or(operation.node.as_deref());
             let invoked = transactions.has_real_time().then_some(operation.invoked);
             transactions.begin_transaction(
                 operation.id,
-                process,
+                operation.process,
                 node,
                 invoked,
                 completion.at,
@@ -572,4 +556,28 @@ pub(crate) fn step_names(value: &Value) -> Option<impl Iterator<Item = &str>> {
             _ => None,
         })
     })
+}
+
+/// The transactions of a history. If a process went on without waiting for an indeterminate one, it is placed before its successor.
+fn in_completion_order(history: &History) -> Vec<&Operation> {
+    let end = |one: &Operation| one.completion.at.map_or(u64::MAX, |at| at.index);
+    let mut all = Vec::from_iter(history.operations.iter().filter(|one| is_transaction(one)));
+    all.sort_by_cached_key(|one| end(one));
+    let mut sessions: FxHashMap<u64, Vec<&Operation>> = FxHashMap::default();
+    for one in all.iter().filter(|one| one.completion.outcome == Outcome::Ok) {
+        sessions.entry(one.process).or_default().push(one);
+    }
+    let successor = |one: &Operation| {
+        let (session, start) = (sessions.get(&one.process)?, one.invoked);
+        let later = &session[session.partition_point(|other| end(other) < start.index)..];
+        // With a coarse clock, the predecessor can end at the time of the start.
+        later.iter().find(|other| {
+            other.invoked.time >= start.time || other.completion.at.is_none_or(|at| at.time > start.time)
+        })
+    };
+    all.sort_by_cached_key(|one| match one.completion.outcome {
+        Outcome::Info => (successor(one).map_or(u64::MAX, |next| end(next)).min(end(one)), 0),
+        _ => (end(one), 1u64),
+    });
+    all
 }

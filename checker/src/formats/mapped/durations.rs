@@ -18,8 +18,8 @@ const MIN_RECORDS: usize = 20;
 /// Units differ by a factor of 1,000, so starts in a finer one make each process seem busy for less than this share of the time.
 const IDLE: f64 = 1.0 / 500.0;
 
-/// How many threads there may be if the records do not distinguish them.
-const ASSUMED_PROCESSES: usize = 25;
+/// Threads may share a process, and durations that are rounded up make a process seem busier.
+const MIN_PROCESSES: usize = 25;
 
 /// The starts and durations of the first records.
 #[derive(Default)]
@@ -41,7 +41,7 @@ pub(super) struct Scales {
     pub unless_sequential: Option<Doubt>,
     /// Whether nothing suggests different units, so that only such an overlap raises that doubt.
     pub look_alike: bool,
-    /// They may have a smaller one, so that operations end too early.
+    /// They may have a smaller one, or durations are not rounded up, so operations may end too early.
     pub if_invalid: Option<Doubt>,
 }
 
@@ -80,9 +80,7 @@ impl Sample {
             .iter()
             .map(|(_, duration)| duration + precision)
             .sum();
-        let processes = Some(self.processes.len())
-            .filter(|count| *count > 1)
-            .unwrap_or(ASSUMED_PROCESSES);
+        let processes = self.processes.len().max(MIN_PROCESSES);
         self.numbers.len() >= MIN_RECORDS && busy < IDLE * span * processes as f64
     }
 
@@ -98,12 +96,12 @@ impl Sample {
         let [start, duration] = paths.all.get_disjoint_mut(pair).ok()?;
         let since_1970 = number.and_then(unit_since_1970);
         let look_alike = duration.unit.is_none() && (start.decimals == 0 || duration.decimals > 0);
-        let (may_be_larger, may_be_smaller) = if let Some(unit) = duration.unit {
+        let (may_be_larger, may_end_early) = if let Some(unit) = duration.unit {
             let is_unclear = number.is_some_and(|first| clear_unit(first, start, unit).is_none())
                 && since_1970 != Some(unit);
             (
                 is_unclear && (start.decimals > 0 && unit < 1e9 || since_1970.is_some()),
-                is_unclear && unit > 1.0,
+                is_unclear && unit > 1.0 && self.is_sparse(duration),
             )
         } else {
             // Other numbers may be logical times, which are exact.
@@ -116,7 +114,7 @@ impl Sample {
             }
             (
                 has_fractional_seconds,
-                unit < 1e6 || has_fractional_seconds && !look_alike,
+                unit < 1e6 && self.is_sparse(duration) || has_fractional_seconds && !look_alike,
             )
         };
         let end = rounded_end(
@@ -136,7 +134,7 @@ impl Sample {
             rounding: Some([first, end]),
             look_alike,
             unless_sequential: may_be_larger.then(doubt),
-            if_invalid: (may_be_smaller && self.is_sparse(duration)).then(doubt),
+            if_invalid: may_end_early.then(doubt),
         })
     }
 }

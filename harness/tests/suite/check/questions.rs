@@ -704,7 +704,7 @@ fn rounded_durations_neither_accuse_nor_hide() {
         ),
         (
             "start_ns,took",
-            &format!("{}1,r,28,29500000,9000", sparse.replace(",3 ", ",9000 ")),
+            &format!("{}1,r,28,29500000,90000", sparse.replace(",3 ", ",90000 ")),
             "",
             1,
         ),
@@ -715,6 +715,13 @@ fn rounded_durations_neither_accuse_nor_hide() {
             2,
         ),
         ("start,took", "0,w,1,1,0 0,w,2,10,2 1,r,1,13,0", "", 1),
+        ("start,took", "0,w,1,1.101,1 0,w,2,3.202,1 1,r,1,4.503,0", "", 2),
+        (
+            "start,took_ms",
+            &format!("{}1,r,28,2950,0", sparse.replace("0000,3 ", ",0 ")),
+            "",
+            2,
+        ),
         (
             "start,took",
             "0,w,1,1770000000.101,5 0,w,2,1770000000.202,5 1,r,1,1770000000.303,5",
@@ -767,6 +774,10 @@ fn transactions_are_not_accused_by_an_invented_session_order() {
         ("start;end", "W;1;10 R;3;5", 2),
         ("start;end", "W;1; R;3;5", 0),
         ("start;end", "R;1;2 W;3; R;4;5", 1),
+        ("start;end", "R;1;2 W;2;", 1),
+        ("start;end", "R;1;2 W;2; R;2;5", 1),
+        ("start;end", "R;1;5 W;2;", 0),
+        ("start;end", "R;2;2 W;2;", 0),
         ("start;end", "W;1;10 R;3;5 E;20;21", 1),
         ("start;end", "R;5;5 W;5;5 E;1;2", 2),
         ("start_s;took_us", "W;1.018;2080 R;1.020;10", 0),
