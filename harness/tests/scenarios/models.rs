@@ -5,6 +5,7 @@ use std::fs;
 use libtest_mimic::{Failed, Trial};
 
 use crate::needs::Need::{Fuse, Python};
+use crate::plans::{kill, once};
 use crate::row::Expected::Invalid;
 use crate::row::{Row, VALID};
 use crate::sandbox::Sandbox;
@@ -142,11 +143,16 @@ class Handler"#;
     sandbox
         .perjury(&TEST.replace("wallet.toml", "inventory.toml --nodes 1"))?
         .expect(0, &[])?;
-    sandbox.perjury(KILLS)?.expect(1, &["stock"])?;
+    // A duplicate shows only while there is stock, and if the node stays up.
+    sandbox.edit("inventory.toml", "stock = 3", "stock = 3000")?;
+    sandbox.edit("inventory.toml", ": 3", ": 3000")?;
+    fs::write(sandbox.path("plan.json"), once(kill("n1")))?;
+    let one_kill = "test inventory.toml -t 10s --nodes 1 --plan plan.json --seed 1 --request-timeout 5s";
+    sandbox.perjury(one_kill)?.expect(1, &["stock"])?;
     // After a start, it serves only reads for a while.
     let warm_up = "if len(path) == 3 and IDS.setdefault('', time.time()) > time.time() - 0.3:\n        return 503, {}\n    if len(path) < 3:";
     sandbox.edit("service.py", r"if len\(path\) < 3:", warm_up)?;
-    sandbox.perjury(KILLS)?.expect(1, &["stock"])
+    sandbox.perjury(one_kill)?.expect(1, &["stock"])
 }
 
 /// After a start, every path is unknown for a while.
