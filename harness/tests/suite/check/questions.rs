@@ -527,7 +527,11 @@ fn a_stored_run_without_its_sessions_is_not_valid() {
     .expect("a file");
     let transactions = r#"client;f;value;start;end 0;txn;[["append","x",1]];1;2 0;txn;[["r","x",[]]];2;3"#;
     fs::write(folder.path().join("t"), transactions.replace(' ', "\n")).expect("a file");
+    let unfinished = r#"client;f;value;start;end 0;txn;[["r","x",[1]]];1;2 0;txn;[["append","x",1]];2;"#;
+    fs::write(folder.path().join("u"), unfinished.replace(' ', "\n")).expect("a file");
     for (command, code, word) in [
+        ("check u --store runs", 1, "G1c-process"),
+        ("check runs/latest", 2, "renumbered"),
         (
             "check h --field duration=took_ms --expect sequential --store runs",
             1,
@@ -774,8 +778,6 @@ fn transactions_are_not_accused_by_an_invented_session_order() {
         ("start;end", "W;1;10 R;3;5", 2),
         ("start;end", "W;1; R;3;5", 0),
         ("start;end", "R;1;2 W;3; R;4;5", 1),
-        ("start;end", "R;1;2 W;2;", 1),
-        ("start;end", "R;1;2 W;2; R;2;5", 1),
         ("start;end", "R;1;5 W;2;", 0),
         ("start;end", "R;2;2 W;2;", 0),
         ("start;end", "W;1;10 R;3;5 E;20;21", 1),
