@@ -563,6 +563,9 @@ fn in_completion_order(history: &History) -> Vec<&Operation> {
     let end = |one: &Operation| one.completion.at.map_or(u64::MAX, |at| at.index);
     let mut all = Vec::from_iter(history.operations.iter().filter(|one| is_transaction(one)));
     all.sort_by_cached_key(|one| end(one));
+    if all.iter().all(|one| one.completion.outcome != Outcome::Info) {
+        return all;
+    }
     let mut sessions: FxHashMap<u64, Vec<&Operation>> = FxHashMap::default();
     for one in all.iter().filter(|one| one.completion.outcome == Outcome::Ok) {
         sessions.entry(one.process).or_default().push(one);

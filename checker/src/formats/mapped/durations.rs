@@ -108,13 +108,14 @@ impl Sample {
             let unit = number.and(start.unit.or(since_1970).or((start.decimals > 0).then_some(1e9)))?;
             duration.unit = Some(unit);
             let has_fractional_seconds = unit == 1e9 && start.decimals > 0;
-            if has_fractional_seconds && !look_alike {
+            let may_be_milliseconds = has_fractional_seconds && !look_alike;
+            if may_be_milliseconds {
                 // Rounding up to whole seconds would hide the overlaps that milliseconds cause.
                 duration.decimals = start.decimals;
             }
             (
                 has_fractional_seconds,
-                unit < 1e6 && self.is_sparse(duration) || has_fractional_seconds && !look_alike,
+                unit < 1e6 && self.is_sparse(duration) || may_be_milliseconds,
             )
         };
         let end = rounded_end(

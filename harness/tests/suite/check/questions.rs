@@ -529,7 +529,10 @@ fn a_stored_run_without_its_sessions_is_not_valid() {
     fs::write(folder.path().join("t"), transactions.replace(' ', "\n")).expect("a file");
     let unfinished = r#"client;f;value;start;end 0;txn;[["r","x",[1]]];1;2 0;txn;[["append","x",1]];2;"#;
     fs::write(folder.path().join("u"), unfinished.replace(' ', "\n")).expect("a file");
+    let followed = format!(r#"{unfinished} 0;txn;[["r","x",[1]]];2;5"#);
+    fs::write(folder.path().join("f"), followed.replace(' ', "\n")).expect("a file");
     for (command, code, word) in [
+        ("check f", 1, "G1c-process"),
         ("check u --store runs", 1, "G1c-process"),
         ("check runs/latest", 2, "renumbered"),
         (
