@@ -242,7 +242,7 @@ impl<'a> Comparison<'a> {
             let doubt = tally.doubt() + if is_rare { TOLERATED_SHARE } else { 0.0 };
             (
                 !group.is_confirmed,
-                form.meaning == Meaning::Nothing
+                matches!(form.meaning, Meaning::Nothing | Meaning::Refused)
                     && self.rejects(group.form, |f| matches!(f, "write" | "add" | "append")),
                 (doubt / TOLERATED_SHARE) as u64,
                 u64::MAX - group.count,
@@ -290,7 +290,7 @@ impl<'a> Comparison<'a> {
         found.or(Some(usual))
     }
 
-    /// Whether a chosen function got the same response, as an error or besides its usual one. It is then not about an absent key.
+    /// Whether a chosen function got the same response, as an error or besides its usual one. It is then not about the key's state.
     fn rejects(&self, form: &Form, is_chosen: impl Fn(&str) -> bool) -> bool {
         let is_same = |other: &Form| (&other.status, &other.body) == (&form.status, &form.body);
         let forms = self.groups.iter().map(|group| group.form);

@@ -5,7 +5,7 @@ use perjury_verdict::responses::{Form, Meaning, Responses, SeenForm};
 use perjury_verdict::{ExcuseKind, RunOutcome, Summary, decide};
 use serde_json::{Value, json};
 
-/// An operation's function, its value, and the body of its response.
+/// An operation's function, its value, and the body of its response. A compare-and-set fails.
 type Step = (&'static str, Value, Value);
 
 fn ack() -> Value {
@@ -45,7 +45,7 @@ fn with_lost_write(response: Value) -> Vec<Step> {
 
 fn verdict(steps: &[Step], is_declared: bool) -> Summary {
     let lines = steps.iter().flat_map(|(f, value, body)| {
-        ["invoke", "ok"].map(|kind| {
+        ["invoke", if *f == "cas" { "fail" } else { "ok" }].map(|kind| {
             format!(
                 "{}\n",
                 json!({"process": 0, "type": kind, "f": f, "key": "k", "value": value, "node": format!("n{}", body["by"])})
@@ -59,6 +59,7 @@ fn verdict(steps: &[Step], is_declared: bool) -> Summary {
     for (id, (f, value, body)) in steps.iter().enumerate() {
         let meaning = match *f {
             "write" | "delete" => Meaning::Done,
+            "cas" => Meaning::Refused,
             _ if value.is_null() => Meaning::Nothing,
             _ => Meaning::Value,
         };
@@ -87,11 +88,11 @@ fn verdict(steps: &[Step], is_declared: bool) -> Summary {
     responses.forms = forms;
     let responses: Responses = serde_json::from_value(json!(responses)).unwrap();
     let workload = perjury_workloads::build(
-        if steps.iter().any(|step| step.0 == "delete") {
-            "delete"
-        } else {
-            "register"
-        },
+        steps
+            .iter()
+            .map(|step| step.0)
+            .find(|f| matches!(*f, "delete" | "cas"))
+            .unwrap_or("register"),
         &Default::default(),
     )
     .unwrap();
@@ -161,6 +162,15 @@ fn the_usual_form_need_not_be_the_frequent_one() {
         ]);
     }
     assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
+}
+
+#[test]
+fn a_response_that_writes_get_too_is_not_the_usual_mismatch() {
+    let mismatch = json!({"fine": false, "why": "differs"});
+    let mut steps = with_lost_write(rejection());
+    steps.push(("cas", json!([1, 100]), mismatch));
+    steps.extend((101..120).map(|new| ("cas", json!([30, new]), rejection())));
+    assert_suggests(&steps, r#"ok = "json.why|default('differs') == 'differs'""#);
 }
 
 #[test]
