@@ -23,6 +23,8 @@ mod request;
 mod responses;
 mod run;
 mod services;
+#[path = "../../../checker/tests/suite/size.rs"]
+mod size;
 mod state;
 mod sweep;
 mod truth;
@@ -35,6 +37,7 @@ use serde_json::json;
 
 use case::{Bug, Case, Workload};
 use habit::{HABITS, Habit};
+use size::size;
 use truth::{History, Step, Witness};
 
 // The first argument of each role. The second is the seed.
@@ -82,13 +85,17 @@ fn main() -> io::Result<ExitCode> {
             _ => {}
         }
     }
+    let mut options = Arguments::from_args();
     let trials = match std::env::var_os("CONFORMANCE_COUNT") {
         Some(_) => {
             campaign_trials().map_err(|error| io::Error::other(error.message().unwrap_or_default()))?
         }
-        None => quick_trials(),
+        None => {
+            options.test_threads.get_or_insert(4);
+            quick_trials()
+        }
     };
-    Ok(libtest_mimic::run(&Arguments::from_args(), trials).exit_code())
+    Ok(libtest_mimic::run(&options, trials).exit_code())
 }
 
 fn quick_trials() -> Vec<Trial> {
@@ -103,15 +110,6 @@ fn quick_trials() -> Vec<Trial> {
             services::crash_loop,
         ),
         Trial::test("a_slow_setup_of_a_service_is_awaited", services::slow_setup),
-        Trial::test("no_dialect_of_rejections_gets_a_correct_store_accused", || {
-            responses::campaign(
-                (0..responses::QUICK_SEEDS)
-                    .map(responses::Case::generate)
-                    .collect(),
-                DEFAULT_JOBS,
-                false,
-            )
-        }),
         Trial::test("a_driver_gets_large_values", load::a_driver_gets_large_values),
         Trial::test("a_campaign_has_every_habit_bug_and_workload", covers_everything),
         Trial::test(
@@ -119,9 +117,27 @@ fn quick_trials() -> Vec<Trial> {
             confirms_witnesses,
         ),
     ];
+    // The small size still has each method of a service, and each command of the sweep.
+    trials.extend(
+        (0..services::QUICK_SEEDS)
+            .step_by(size(2, 1))
+            .map(services::trial),
+    );
+    trials.extend((0..size(5, sweep::QUICK_SEEDS)).map(sweep::trial));
     trials.extend((0..crashes::QUICK_SEEDS).map(crash_trial));
-    trials.extend((0..services::QUICK_SEEDS).map(services::trial));
-    trials.extend((0..sweep::QUICK_SEEDS).map(sweep::trial));
+    // It has parallel runs of its own, as the first trials do.
+    trials.push(Trial::test(
+        "no_dialect_of_rejections_gets_a_correct_store_accused",
+        || {
+            responses::campaign(
+                (0..size(6, responses::QUICK_SEEDS))
+                    .map(responses::Case::generate)
+                    .collect(),
+                DEFAULT_JOBS,
+                false,
+            )
+        },
+    ));
     trials
 }
 

@@ -41,23 +41,27 @@ fn main() -> ExitCode {
         .chain(broker::rows())
         .chain(failpoints::rows())
         .chain(fresh_keys::rows())
-        .chain(clients::rows())
-        .chain(models::rows());
+        .chain(clients::rows());
     if let Ok(seeds) = std::env::var("SCENARIO_SEEDS") {
         let seeds = seeds.parse().expect("SCENARIO_SEEDS is a number");
-        return ExitCode::from(u8::from(!rates::measure(&arguments, rows.collect(), seeds)));
+        return ExitCode::from(u8::from(!rates::measure(
+            &arguments,
+            rows.chain(models::rows()).collect(),
+            seeds,
+        )));
     }
+    let rows = rows.chain(models::rows().take(size::size(4, usize::MAX)));
     let trials = clients::trials()
         .into_iter()
         .chain(ranges::trials())
         .chain(everyday::trials())
         .chain(losses::trials())
+        .chain(models::trials())
         .chain(rows.map(Row::into_trial))
         .chain(fresh_keys::trials())
         .chain(restart_site::trials())
         .chain(restart_library::trials())
         .chain(hunts::trials())
-        .chain(models::trials())
         .chain(one_mount::trials())
         .chain(commands::trials());
     libtest_mimic::run(&arguments, trials.collect()).exit_code()

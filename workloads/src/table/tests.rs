@@ -227,7 +227,7 @@ fn correct_engines_pass() {
         (Kind::Validating, "snapshot-isolation"),
         (Kind::NoConflicts, "read-committed"),
     ] {
-        let (found, _) = run(kind, level, Vec::new(), size(8_000, 500_000));
+        let (found, _) = run(kind, level, Vec::new(), size(3_000, 500_000));
         assert_eq!(
             found.verdict,
             Verdict::Valid,

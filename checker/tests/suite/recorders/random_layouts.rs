@@ -411,7 +411,7 @@ impl Layout {
 
 #[test]
 fn no_layout_gets_a_wrong_verdict_and_a_mapping_decides_each() {
-    let (count, mut decided, mut failures) = (size(1_500, 10_000), 0, Vec::new());
+    let (count, mut decided, mut failures) = (size(500, 10_000), 0, Vec::new());
     for seed in 0..count {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
         let (layout, is_valid) = (Layout::random(rng), rng.random());

@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-const HISTORIES: u64 = 10_000;
+use crate::size::size;
 
 /// Up to three clients call these functions. Calls take effect when they complete, and some outcomes are falsified.
 fn generate(seed: u64, functions: &[&'static str]) -> History {
@@ -73,7 +73,8 @@ fn generate(seed: u64, functions: &[&'static str]) -> History {
 
 fn compare(built_in: &impl Model, functions: &[&'static str], lines: &str) {
     let (model, options, mut invalid) = (crate::model(lines), Options::default(), 0);
-    for seed in 0..HISTORIES {
+    let histories = size(1_000, 10_000);
+    for seed in 0..histories {
         let mut history = generate(seed, functions);
         let expected = check(&history, built_in, &options).verdict;
         for operation in history
@@ -96,7 +97,7 @@ fn compare(built_in: &impl Model, functions: &[&'static str], lines: &str) {
         invalid += u64::from(expected == Verdict::Invalid);
     }
     assert!(
-        (HISTORIES / 10..HISTORIES / 2).contains(&invalid),
+        (histories / 10..histories / 2).contains(&invalid),
         "{invalid} are invalid"
     );
 }

@@ -2,6 +2,8 @@
 
 mod agreement;
 mod counterexamples;
+#[path = "../../../../checker/tests/suite/size.rs"]
+mod size;
 mod syntax;
 mod wallet;
 mod workload;
