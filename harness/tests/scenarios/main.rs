@@ -33,20 +33,6 @@ use needs::Need;
 use row::Row;
 use sandbox::Sandbox;
 
-/// These have several long runs each. The small size ignores them, so `.ci/run` has a step for them.
-const SLOW: [&str; 10] = [
-    "everyday::failure",
-    "losses::bound",
-    "losses::page-cache",
-    "models::built-in-workload",
-    "models::crash-states",
-    "models::forgotten-ids",
-    "models::late-routes",
-    "models::wrong-model",
-    "ranges::crash-states",
-    "ranges::table",
-];
-
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     // The runs mostly wait, so there are more of them than cores.
@@ -97,5 +83,4 @@ fn scenario(
         sandbox.expect_no_processes()?;
         Ok(Completion::Completed)
     })
-    .with_ignored_flag(size::size(SLOW.contains(&name), false))
 }
