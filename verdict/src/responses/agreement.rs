@@ -25,6 +25,8 @@ struct KeyFacts<'h> {
     writes: BTreeMap<&'h Value, u64>,
     /// The single values and the messages that clients got.
     seen: BTreeSet<&'h Value>,
+    /// For each single value, when the first read of it returned and when the last was invoked.
+    spans: BTreeMap<&'h Value, (u64, u64)>,
 }
 
 pub(super) struct Facts<'h>(BTreeMap<Option<&'h Key>, KeyFacts<'h>>);
@@ -59,9 +61,11 @@ impl<'h> Facts<'h> {
                     continue;
                 }
                 facts.reads.push((operation, value));
-                facts
-                    .seen
-                    .extend((!matches!(value, Value::List(_))).then_some(value));
+                if !matches!(value, Value::List(_)) {
+                    facts.seen.insert(value);
+                    let (first, last) = facts.spans.entry(value).or_insert((u64::MAX, 0));
+                    (*first, *last) = (operation.returned().min(*first), operation.invoked.index);
+                }
             }
             let facts = keys.entry(operation.key.as_ref()).or_default();
             match operation.f.name() {
@@ -126,7 +130,7 @@ impl<'h> Facts<'h> {
             let facts = self.0.get(&key)?;
             return match operation.completion.outcome {
                 Outcome::Ok => facts.shows_write(operation, value),
-                _ => facts.seen.contains(value).then_some(false),
+                _ => (facts.seen.contains(value) || facts.held_expected_value(operation)).then_some(false),
             };
         }
         if let Some(&(key, value)) = results_of(operation).first() {
@@ -166,6 +170,16 @@ impl KeyFacts<'_> {
             }
             _ => false,
         }
+    }
+
+    /// Whether reads before and after a compare-and-set returned its expected value. Values are unique, so the key had it
+    /// in between. An acknowledged write is no such evidence: it may be a timeout that took effect later.
+    fn held_expected_value(&self, cas: &Operation) -> bool {
+        let (Function::Cas, [expected, _]) = (&cas.f, elements(&cas.argument)) else {
+            return false;
+        };
+        let is_between = |&(first, last): &(u64, u64)| first < cas.invoked.index && cas.returned() < last;
+        is_plausible(expected) && self.spans.get(expected).is_some_and(is_between)
     }
 
     fn shows_write(&self, write: &Operation, value: &Value) -> Option<bool> {

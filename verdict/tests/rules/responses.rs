@@ -1,11 +1,12 @@
 //! Violations that rest on the form of a response.
 
+use perjury_checker::history::PRECONDITION_FAILED;
 use perjury_checker::{History, formats};
 use perjury_verdict::responses::{Form, Meaning, Responses, SeenForm};
 use perjury_verdict::{ExcuseKind, RunOutcome, Summary, decide};
 use serde_json::{Value, json};
 
-/// An operation's function, its value, and the body of its response. A compare-and-set fails.
+/// An operation's function, its value, and the body of its response. A compare-and-set fails with a mismatch.
 type Step = (&'static str, Value, Value);
 
 fn ack() -> Value {
@@ -52,14 +53,17 @@ fn verdict(steps: &[Step], is_declared: bool) -> Summary {
             )
         })
     });
-    let history = formats::read(String::from_iter(lines).as_bytes(), None)
+    let mut history = formats::read(String::from_iter(lines).as_bytes(), None)
         .unwrap()
         .history;
     let (mut responses, mut forms) = (Responses::default(), Vec::<SeenForm>::new());
     for (id, (f, value, body)) in steps.iter().enumerate() {
         let meaning = match *f {
             "write" | "delete" => Meaning::Done,
-            "cas" => Meaning::Refused,
+            "cas" => {
+                history.operations[id].completion.error = Some(PRECONDITION_FAILED.into());
+                Meaning::Refused
+            }
             _ if value.is_null() => Meaning::Nothing,
             _ => Meaning::Value,
         };
@@ -170,6 +174,16 @@ fn a_response_that_writes_get_too_is_not_the_usual_mismatch() {
     let mut steps = with_lost_write(rejection());
     steps.push(("cas", json!([1, 100]), mismatch));
     steps.extend((101..120).map(|new| ("cas", json!([30, new]), rejection())));
+    assert_suggests(&steps, r#"ok = "json.why|default('differs') == 'differs'""#);
+}
+
+#[test]
+fn a_refusal_while_the_key_held_the_expected_value_is_not_the_usual_mismatch() {
+    let mismatch = json!({"fine": false, "why": "differs"});
+    let mut steps = rounds(|_| ack());
+    steps.push(("cas", json!([29, 100]), mismatch));
+    steps.extend((101..140).map(|new| ("cas", json!([30, new]), rejection())));
+    steps.push(("read", json!(30), found()));
     assert_suggests(&steps, r#"ok = "json.why|default('differs') == 'differs'""#);
 }
 
