@@ -117,13 +117,8 @@ fn quick_trials() -> Vec<Trial> {
             confirms_witnesses,
         ),
     ];
-    // The small size still has each method of a service, and each command of the sweep.
-    trials.extend(
-        (0..services::QUICK_SEEDS)
-            .step_by(size(2, 1))
-            .map(services::trial),
-    );
-    trials.extend((0..size(5, sweep::QUICK_SEEDS)).map(sweep::trial));
+    trials.extend(services::quick_seeds().map(services::trial));
+    trials.extend(sweep::quick_seeds().map(sweep::trial));
     trials.extend((0..crashes::QUICK_SEEDS).map(crash_trial));
     // It has parallel runs of its own, as the first trials do.
     trials.push(Trial::test(

@@ -8,10 +8,10 @@ use libtest_mimic::{Failed, Trial};
 
 use crate::files::RUNS;
 use crate::run::{self, OUTPUT};
+use crate::size::size;
 use server::Method;
 
-/// The seeds below this have each method once with a built-in workload, and once with a model.
-pub const QUICK_SEEDS: u64 = 2 * Method::ALL.len() as u64;
+const METHODS: u64 = Method::ALL.len() as u64;
 
 /// A busy machine can leave a run without a verdict.
 const MAX_TRIES: u64 = 3;
@@ -43,7 +43,12 @@ members = { returns = "items" }
 "#;
 
 fn has_model(seed: u64) -> bool {
-    seed % QUICK_SEEDS >= QUICK_SEEDS / 2
+    seed / METHODS % 2 == 1
+}
+
+/// Seeds that have each method with a built-in workload and with a model. The small size alternates between the two.
+pub fn quick_seeds() -> impl Iterator<Item = u64> {
+    (0..2 * METHODS).filter(|seed| size(has_model(*seed) == (seed % METHODS % 2 == 1), true))
 }
 
 pub fn trial(seed: u64) -> Trial {

@@ -16,9 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::random::{Random, Stream};
 use crate::run::{self, OUTPUT, run_line};
-
-/// The seeds below this have each command once for each system.
-pub const QUICK_SEEDS: u64 = (SYSTEMS.len() * COMMANDS.len()) as u64;
+use crate::size::size;
 
 /// A busy machine can leave a correct store without a verdict.
 const MAX_TRIES: u64 = 3;
@@ -193,6 +191,11 @@ impl Setting {
 
 fn read(folder: &Path, name: &str) -> String {
     fs::read_to_string(folder.join(name)).unwrap_or_default()
+}
+
+/// Seeds that have each command once, or at the full size once for each system.
+pub fn quick_seeds() -> impl Iterator<Item = u64> {
+    0..(COMMANDS.len() * size(1, SYSTEMS.len())) as u64
 }
 
 pub fn trial(seed: u64) -> Trial {
