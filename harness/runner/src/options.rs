@@ -27,7 +27,7 @@ pub struct Options {
     /// The duration of the main phase, in milliseconds.
     pub time_limit_ms: u64,
     /// The request timeout, in milliseconds. It also limits how long a client tries other nodes; if the workload retries
-    /// indeterminate operations, that limit is [`RETRIED_TIMEOUTS`] times as long.
+    /// indeterminate operations, that limit is `RETRIED_TIMEOUTS` times as long.
     pub request_timeout_ms: u64,
     /// The time that the cluster has to recover after all faults are healed, in milliseconds. Healing and the final reads
     /// each have the same limit.
