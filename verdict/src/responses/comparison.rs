@@ -69,6 +69,11 @@ fn is_comparable(one: &Form, other: &Form) -> bool {
     (&one.f, one.variant, one.meaning) == (&other.f, other.variant, other.meaning)
 }
 
+/// Whether a function succeeds in any state of its key.
+fn is_unconditional(f: &str) -> bool {
+    matches!(f, "write" | "add" | "append")
+}
+
 /// Whether it acknowledges with nothing but nulls, in any spelling.
 fn is_blank(group: &Group<'_>) -> bool {
     let is_null = |(path, value): (&String, &Json)| value.is_null() || path == "text" && *value == "null";
@@ -243,7 +248,7 @@ impl<'a> Comparison<'a> {
             (
                 !group.is_confirmed,
                 matches!(form.meaning, Meaning::Nothing | Meaning::Refused)
-                    && self.rejects(group.form, |f| matches!(f, "write" | "add" | "append")),
+                    && self.rejects(group.form, is_unconditional),
                 (doubt / TOLERATED_SHARE) as u64,
                 u64::MAX - group.count,
             )
@@ -287,7 +292,44 @@ impl<'a> Comparison<'a> {
             true => self.rejects(group.form, |f| f == "create" || self.objects_exist),
             false => usual.form.is_error || found.probes > 0,
         });
-        found.or(Some(usual))
+        // If the best form of an empty result or a refusal is a rejection too, none is usual.
+        let success = || {
+            let update = self.rejected_update(usual).and(self.rejected_update(group))?;
+            let done = Form {
+                meaning: Meaning::Done,
+                ..update.form.clone()
+            };
+            self.with_value(group).or_else(|| self.usual(&done, false))
+        };
+        found.or_else(success).or(Some(usual))
+    }
+
+    /// For an empty result or a refusal, another function that got the same response although the key's state does not explain it.
+    fn rejected_update(&self, group: &Group<'_>) -> Option<&Group<'a>> {
+        let form = group.form;
+        if form.is_error || !matches!(form.meaning, Meaning::Nothing | Meaning::Refused) {
+            return None;
+        }
+        // The empty value in the place of a read's result is a mark only for other functions.
+        let values = values_of(form);
+        let is_mark = |(path, value): &(&String, &Json)| {
+            !is_unset(value) || values.get(*path).is_none_or(|own| *own != DATA)
+        };
+        let mut others = self.groups.iter().filter(|other| {
+            other.form.f != form.f
+                && other.form.status == form.status
+                && other.marks.iter().filter(is_mark).eq(&group.marks)
+        });
+        others.find(|other| match other.form.meaning {
+            Meaning::Error => is_unconditional(&other.form.f),
+            Meaning::Done => {
+                is_unconditional(&other.form.f)
+                    && (other.all.contradicted > 0 || other.all.confirmed == 0)
+                    && !self.differences(other, false).is_empty()
+            }
+            Meaning::Refused => other.all.contradicted > 0,
+            Meaning::Value | Meaning::Nothing => false,
+        })
     }
 
     /// Whether a chosen function got the same response, as an error or besides its usual one. It is then not about the key's state.
@@ -437,11 +479,16 @@ impl<'a> Comparison<'a> {
             suggestion::condition(group, &self.differences(group, is_alternative), &others)
         });
         let line = suggestion::line(example.form, self.ok, conditions.collect());
+        let (f, meaning) = (&example.form.f, example.form.meaning.words());
+        let problem = match self.rejected_update(example).map(|update| &update.form.f) {
+            Some(other) => {
+                format!("a response to `{f}` was taken for {meaning}, but it also rejects `{other}`")
+            }
+            None => format!("two kinds of responses to `{f}` were taken for {meaning}"),
+        };
         format!(
-            "two kinds of responses to `{}` were taken for {}\nusual ({}): {}\nunusual ({}): {}\n\
+            "{problem}\nusual ({}): {}\nunusual ({}): {}\n\
              hint: if the second is normal too, name its values in `ok`. If it is a rejection, {line}",
-            example.form.f,
-            example.form.meaning.words(),
             plural(usual.count, "time"),
             usual.form,
             plural(example.count, "time"),

@@ -9,6 +9,9 @@ use serde_json::{Value, json};
 /// An operation's function, its value, and the body of its response. A compare-and-set fails with a mismatch.
 type Step = (&'static str, Value, Value);
 
+/// The value of a write whose response the file describes as a failure.
+const FAILED: i64 = 1000;
+
 fn ack() -> Value {
     json!({"fine": true})
 }
@@ -46,7 +49,8 @@ fn with_lost_write(response: Value) -> Vec<Step> {
 
 fn verdict(steps: &[Step], is_declared: bool) -> Summary {
     let lines = steps.iter().flat_map(|(f, value, body)| {
-        ["invoke", if *f == "cas" { "fail" } else { "ok" }].map(|kind| {
+        let has_failed = *f == "cas" || *value == FAILED;
+        ["invoke", if has_failed { "fail" } else { "ok" }].map(|kind| {
             format!(
                 "{}\n",
                 json!({"process": 0, "type": kind, "f": f, "key": "k", "value": value, "node": format!("n{}", body["by"])})
@@ -59,6 +63,7 @@ fn verdict(steps: &[Step], is_declared: bool) -> Summary {
     let (mut responses, mut forms) = (Responses::default(), Vec::<SeenForm>::new());
     for (id, (f, value, body)) in steps.iter().enumerate() {
         let meaning = match *f {
+            "write" if *value == FAILED => Meaning::Error,
             "write" | "delete" => Meaning::Done,
             "cas" => {
                 history.operations[id].completion.error = Some(PRECONDITION_FAILED.into());
@@ -185,6 +190,49 @@ fn a_refusal_while_the_key_held_the_expected_value_is_not_the_usual_mismatch() {
     steps.extend((101..140).map(|new| ("cas", json!([30, new]), rejection())));
     steps.push(("read", json!(30), found()));
     assert_suggests(&steps, r#"ok = "json.why|default('differs') == 'differs'""#);
+}
+
+/// Rounds without an empty read, then these steps, and a read that shows that they changed nothing.
+fn after_rounds(steps: &[Step]) -> Vec<Step> {
+    [&rounds(|_| ack())[1..], steps, &[("read", json!(30), found())]].concat()
+}
+
+#[test]
+fn the_only_empty_result_or_refusal_is_unusual_if_it_also_rejects_a_write() {
+    let cas = |body| ("cas", json!([30, 100]), body);
+    let with_value = |value| json!({"fine": false, "value": value});
+    for (to_write, other) in [
+        (rejection(), cas(rejection())),
+        (json!({"fine": false}), cas(json!({"fine": false}))),
+        (rejection(), ("read", Value::Null, rejection())),
+        (with_value(None), ("read", Value::Null, with_value(Some("…")))),
+    ] {
+        for written in [99, FAILED] {
+            let steps = [("write", json!(written), to_write.clone()), other.clone()];
+            assert_suggests(&after_rounds(&steps), r#"ok = "json.fine|default(true) == true""#);
+        }
+    }
+}
+
+#[test]
+fn a_loss_stays_invalid_if_an_absent_key_looks_like_the_write_of_a_new_one() {
+    let new = || json!({"existed": false});
+    let mut steps = rounds(|value| if value == 1 { new() } else { ack() });
+    steps.extend([("read", Value::Null, new()), ("write", json!(31), new())]);
+    assert_eq!(verdict(&steps[1..], false).outcome, RunOutcome::Invalid);
+}
+
+#[test]
+fn an_empty_result_that_is_also_a_refusal_is_unusual_only_if_the_key_held_the_expected_value() {
+    let steps = |expected: i64| {
+        after_rounds(&[
+            ("cas", json!([29, 100]), json!({"fine": false, "why": "differs"})),
+            ("cas", json!([expected, 101]), rejection()),
+            ("read", Value::Null, rejection()),
+        ])
+    };
+    assert_suggests(&steps(30), r#"ok = "json.why|default('differs') == 'differs'""#);
+    assert_eq!(verdict(&steps(28), false).outcome, RunOutcome::Invalid);
 }
 
 #[test]
