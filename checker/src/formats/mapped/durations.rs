@@ -113,10 +113,12 @@ impl Sample {
                 // Rounding up to whole seconds would hide the overlaps that milliseconds cause.
                 duration.decimals = start.decimals;
             }
-            (
-                has_fractional_seconds,
-                unit < 1e6 && self.is_sparse(duration) || may_be_milliseconds,
-            )
+            // Durations in seconds have a fraction, so whole ones beside starts in milliseconds raise no doubt.
+            let may_be_finer = match duration.decimals {
+                0 => unit < 1e6 && self.is_sparse(duration),
+                _ => unit < 1e9 && (self.numbers.len() < MIN_RECORDS || self.is_sparse(duration)),
+            };
+            (has_fractional_seconds, may_be_finer || may_be_milliseconds)
         };
         let end = rounded_end(
             [Datum::Text(first.as_bytes()), Datum::Int(0)],
