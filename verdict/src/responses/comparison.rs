@@ -59,6 +59,10 @@ impl Tally {
         self.contradicted += u64::from(agrees == Some(false));
     }
 
+    fn is_trusted(self) -> bool {
+        self.confirmed > 0 && self.contradicted == 0
+    }
+
     /// The share that was contradicted. It is a half without any evidence.
     fn doubt(self) -> f64 {
         (self.contradicted + 1) as f64 / (self.confirmed + self.contradicted + 2) as f64
@@ -287,8 +291,9 @@ impl<'a> Comparison<'a> {
     /// The group that another is compared with.
     fn reference(&self, group: &Group<'_>, is_alternative: bool) -> Option<&Group<'a>> {
         let usual = self.usual(group.form, is_alternative)?;
+        let with_value = self.with_value(group);
         // A success has nothing in common with a "not found". And if an absent key has a default, no empty result is usual.
-        let found = self.with_value(group).filter(|found| match group.form.is_error {
+        let found = with_value.filter(|found| match group.form.is_error {
             true => self.rejects(group.form, |f| f == "create" || self.objects_exist),
             false => usual.form.is_error || found.probes > 0,
         });
@@ -299,7 +304,7 @@ impl<'a> Comparison<'a> {
                 meaning: Meaning::Done,
                 ..update.form.clone()
             };
-            self.with_value(group).or_else(|| self.usual(&done, false))
+            with_value.or_else(|| self.usual(&done, false))
         };
         found.or_else(success).or(Some(usual))
     }
@@ -324,7 +329,7 @@ impl<'a> Comparison<'a> {
             Meaning::Error => is_unconditional(&other.form.f),
             Meaning::Done => {
                 is_unconditional(&other.form.f)
-                    && (other.all.contradicted > 0 || other.all.confirmed == 0)
+                    && !other.all.is_trusted()
                     && !self.differences(other, false).is_empty()
             }
             Meaning::Refused => other.all.contradicted > 0,
@@ -332,15 +337,21 @@ impl<'a> Comparison<'a> {
         })
     }
 
-    /// Whether a chosen function got the same response, as an error or besides its usual one. It is then not about the key's state.
+    /// Whether a chosen function got the same response, as an error or as a doubtful success. It is then not about the key's state.
     fn rejects(&self, form: &Form, is_chosen: impl Fn(&str) -> bool) -> bool {
+        // By its marks, a write without a previous value would equal the read of an absent key.
         let is_same = |other: &Form| (&other.status, &other.body) == (&form.status, &form.body);
-        let forms = self.groups.iter().map(|group| group.form);
-        forms
-            .filter(|other| is_chosen(&other.f) && is_same(other))
-            .any(|other| match other.meaning {
+        let groups = self.groups.iter();
+        groups
+            .filter(|other| is_chosen(&other.form.f) && is_same(other.form))
+            .any(|other| match other.form.meaning {
                 Meaning::Error => true,
-                Meaning::Done => self.usual(other, false).is_some_and(|usual| !is_same(usual.form)),
+                Meaning::Done => {
+                    !other.all.is_trusted()
+                        && self
+                            .usual(other.form, false)
+                            .is_some_and(|usual| !is_same(usual.form))
+                }
                 _ => false,
             })
     }

@@ -47,6 +47,11 @@ fn with_lost_write(response: Value) -> Vec<Step> {
     .concat()
 }
 
+/// Rounds without an empty read, then these steps, and a read that shows that they changed nothing.
+fn after_rounds(steps: &[Step]) -> Vec<Step> {
+    [&rounds(|_| ack())[1..], steps, &[("read", json!(30), found())]].concat()
+}
+
 fn verdict(steps: &[Step], is_declared: bool) -> Summary {
     let lines = steps.iter().flat_map(|(f, value, body)| {
         let has_failed = *f == "cas" || *value == FAILED;
@@ -185,16 +190,12 @@ fn a_response_that_writes_get_too_is_not_the_usual_mismatch() {
 #[test]
 fn a_refusal_while_the_key_held_the_expected_value_is_not_the_usual_mismatch() {
     let mismatch = json!({"fine": false, "why": "differs"});
-    let mut steps = rounds(|_| ack());
-    steps.push(("cas", json!([29, 100]), mismatch));
+    let mut steps = vec![("cas", json!([29, 100]), mismatch)];
     steps.extend((101..140).map(|new| ("cas", json!([30, new]), rejection())));
-    steps.push(("read", json!(30), found()));
-    assert_suggests(&steps, r#"ok = "json.why|default('differs') == 'differs'""#);
-}
-
-/// Rounds without an empty read, then these steps, and a read that shows that they changed nothing.
-fn after_rounds(steps: &[Step]) -> Vec<Step> {
-    [&rounds(|_| ack())[1..], steps, &[("read", json!(30), found())]].concat()
+    assert_suggests(
+        &after_rounds(&steps),
+        r#"ok = "json.why|default('differs') == 'differs'""#,
+    );
 }
 
 #[test]
@@ -220,6 +221,19 @@ fn a_loss_stays_invalid_if_an_absent_key_looks_like_the_write_of_a_new_one() {
     let mut steps = rounds(|value| if value == 1 { new() } else { ack() });
     steps.extend([("read", Value::Null, new()), ("write", json!(31), new())]);
     assert_eq!(verdict(&steps[1..], false).outcome, RunOutcome::Invalid);
+}
+
+#[test]
+fn a_rejected_read_is_unusual_if_an_absent_key_looks_like_the_write_of_a_new_one() {
+    for (to_read, to_write) in [
+        (found(), json!({"fine": true, "value": null})),
+        (json!({"existed": false}), json!({"existed": false})),
+    ] {
+        let mut steps = rounds(|value| if value == 1 { to_write.clone() } else { found() });
+        steps[0].2 = to_read;
+        steps.extend(vec![("read", Value::Null, rejection()); 20]);
+        assert_eq!(verdict(&steps, false).outcome, RunOutcome::Unknown, "{to_write}");
+    }
 }
 
 #[test]
