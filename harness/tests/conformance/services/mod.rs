@@ -48,7 +48,8 @@ fn has_model(seed: u64) -> bool {
 
 /// Seeds that have each method with a built-in workload and with a model. The small size alternates between the two.
 pub fn quick_seeds() -> impl Iterator<Item = u64> {
-    (0..2 * METHODS).filter(|seed| size(has_model(*seed) == (seed % METHODS % 2 == 1), true))
+    let alternating = (0..METHODS).map(|method| method + method % 2 * METHODS);
+    size(Vec::from_iter(alternating), Vec::from_iter(0..2 * METHODS)).into_iter()
 }
 
 pub fn trial(seed: u64) -> Trial {
