@@ -417,15 +417,15 @@ impl<'a> Comparison<'a> {
         let confirmed = peers
             .iter()
             .filter(|peer| peer.form.meaning == Meaning::Done && peer.all.doubt() < 0.3);
-        let mut firsts = confirmed
-            .clone()
-            .filter(|peer| peer.first_writes * 5 >= count(peer) * 3);
-        let later = confirmed.filter(|peer| peer.first_writes == 0);
-        firsts.any(|first| {
-            let mut pairs = later
-                .clone()
-                .map(|later| [first.marks.get(path), later.marks.get(path)]);
-            pairs.any(|pair| pair[0] != pair[1] && pair.contains(&value))
+        // Only the main forms count: a few timeouts may all have hit first writes, or all later ones.
+        let first = confirmed.clone().max_by_key(|peer| peer.first_writes);
+        let later = confirmed.max_by_key(|peer| count(peer) - peer.first_writes);
+        first.zip(later).is_some_and(|(first, later)| {
+            let pair = [first.marks.get(path), later.marks.get(path)];
+            first.first_writes * 5 >= count(first) * 3
+                && later.first_writes == 0
+                && pair[0] != pair[1]
+                && pair.contains(&value)
         })
     }
 

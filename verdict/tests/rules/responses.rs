@@ -12,6 +12,9 @@ type Step = (&'static str, Value, Value);
 /// The value of a write whose response the file describes as a failure.
 const FAILED: i64 = 1000;
 
+/// From this value on, every two values have a key of their own.
+const OTHER_KEYS: i64 = 2000;
+
 fn ack() -> Value {
     json!({"fine": true})
 }
@@ -55,10 +58,11 @@ fn after_rounds(steps: &[Step]) -> Vec<Step> {
 fn verdict(steps: &[Step], is_declared: bool) -> Summary {
     let lines = steps.iter().flat_map(|(f, value, body)| {
         let has_failed = *f == "cas" || *value == FAILED;
+        let key = value.as_i64().filter(|value| *value >= OTHER_KEYS).unwrap_or(0) / 2;
         ["invoke", if has_failed { "fail" } else { "ok" }].map(|kind| {
             format!(
                 "{}\n",
-                json!({"process": 0, "type": kind, "f": f, "key": "k", "value": value, "node": format!("n{}", body["by"])})
+                json!({"process": 0, "type": kind, "f": f, "key": format!("k{key}"), "value": value, "node": format!("n{}", body["by"])})
             )
         })
     });
@@ -233,6 +237,28 @@ fn a_rejected_read_is_unusual_if_an_absent_key_looks_like_the_write_of_a_new_one
         steps[0].2 = to_read;
         steps.extend(vec![("read", Value::Null, rejection()); 20]);
         assert_eq!(verdict(&steps, false).outcome, RunOutcome::Unknown, "{to_write}");
+    }
+}
+
+#[test]
+fn timeouts_do_not_mark_a_new_key_because_they_hit_only_first_writes_or_only_later_ones() {
+    let done = |is_new: bool| json!({"fine": true, "is_new": is_new});
+    let lost = || ("write", json!(99), rejection());
+    let first = vec![lost(), ("read", Value::Null, found())];
+    let later = vec![
+        ("write", json!(1), done(true)),
+        lost(),
+        ("read", json!(1), found()),
+    ];
+    for (mut steps, position) in [(first, 0), (later, 1)] {
+        for value in OTHER_KEYS..OTHER_KEYS + 200 {
+            let response = match value % 20 == position {
+                true => rejection(),
+                false => done(value % 2 == 0),
+            };
+            steps.extend([("write", json!(value), response), ("read", json!(value), found())]);
+        }
+        assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
     }
 }
 
