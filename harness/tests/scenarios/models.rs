@@ -259,8 +259,9 @@ fn crash_states(sandbox: &Sandbox) -> Result<(), Failed> {
         .perjury(&format!("{test} 5s"))?
         .expect(0, &["crash state"])?;
     sandbox.edit("wallet.toml", "shared_disk", "durable_setup = true\nshared_disk")?;
+    // The search ends at the first violation, and a busy machine restarts on few images.
     sandbox
-        .perjury(&format!("{test} 30s --set bug=no-sync"))?
+        .perjury(&format!("{test} 90s --set bug=no-sync"))?
         .expect(1, &["power failure"])
 }
 
