@@ -259,10 +259,15 @@ fn crash_states(sandbox: &Sandbox) -> Result<(), Failed> {
         .perjury(&format!("{test} 5s"))?
         .expect(0, &["crash state"])?;
     sandbox.edit("wallet.toml", "shared_disk", "durable_setup = true\nshared_disk")?;
-    // The search ends at the first violation, and a busy machine restarts on few images.
+    // A torn database is unavailable. That takes long to see, and has no verdict on a busy machine.
+    sandbox.edit(
+        "wallet.toml",
+        r"\[node\]",
+        "[hunt]\nskip = ['disk-torn-write']\n[node]",
+    )?;
     sandbox
         .perjury(&format!("{test} 90s --set bug=no-sync"))?
-        .expect(1, &["power failure"])
+        .expect(1, &["The balance was", "power failure"])
 }
 
 /// Only the third check of a node fails. Without polling, there is one at the start and one at the end.
