@@ -263,7 +263,15 @@ impl<'a> Comparison<'a> {
 
     /// The usual group for a form. If the history favours neither of the first two, the alternative is the second.
     fn usual(&self, form: &Form, is_alternative: bool) -> Option<&Group<'a>> {
-        match self.ranked(form)[..] {
+        let ranked = self.ranked(form);
+        // Timeouts that all took effect are trusted, like the response to a key's first write. So try both.
+        if is_alternative && matches!(form.meaning, Meaning::Nothing | Meaning::Refused) {
+            let is_own = |group: &&Group<'_>| self.sharing(group.form, is_unconditional).next().is_none();
+            if let Some(index @ 1..) = ranked.iter().position(is_own) {
+                return Some(ranked[index]);
+            }
+        }
+        match ranked[..] {
             [first, second, ..]
                 if is_alternative
                     && first.all.confirmed == 0
@@ -339,19 +347,21 @@ impl<'a> Comparison<'a> {
 
     /// Whether a chosen function got the same response, as an error or as a doubtful success. It is then not about the key's state.
     fn rejects(&self, form: &Form, is_chosen: impl Fn(&str) -> bool) -> bool {
+        self.sharing(form, is_chosen).any(|other| !other.all.is_trusted())
+    }
+
+    /// The groups of chosen functions that got the same response, as an error or besides their usual one.
+    fn sharing(&self, form: &Form, is_chosen: impl Fn(&str) -> bool) -> impl Iterator<Item = &Group<'a>> {
         // By its marks, a write without a previous value would equal the read of an absent key.
-        let is_same = |other: &Form| (&other.status, &other.body) == (&form.status, &form.body);
+        let is_same = move |other: &Form| (&other.status, &other.body) == (&form.status, &form.body);
         let groups = self.groups.iter();
         groups
-            .filter(|other| is_chosen(&other.form.f) && is_same(other.form))
-            .any(|other| match other.form.meaning {
+            .filter(move |other| is_chosen(&other.form.f) && is_same(other.form))
+            .filter(move |other| match other.form.meaning {
                 Meaning::Error => true,
-                Meaning::Done => {
-                    !other.all.is_trusted()
-                        && self
-                            .usual(other.form, false)
-                            .is_some_and(|usual| !is_same(usual.form))
-                }
+                Meaning::Done => self
+                    .usual(other.form, false)
+                    .is_some_and(|usual| !is_same(usual.form)),
                 _ => false,
             })
     }

@@ -241,6 +241,26 @@ fn a_rejected_read_is_unusual_if_an_absent_key_looks_like_the_write_of_a_new_one
 }
 
 #[test]
+fn a_read_that_timed_out_is_unusual_even_if_all_such_writes_took_effect() {
+    let other = json!({"fine": false, "why": "busy"});
+    for timeouts in [vec![rejection()], vec![rejection(), other]] {
+        let timeout = |body: &Value| ("read", Value::Null, body.clone());
+        let mut steps = Vec::from_iter(timeouts.iter().cycle().take(10).map(timeout));
+        steps.extend_from_slice(
+            &rounds(|value| timeouts.get(value as usize - 1).cloned().unwrap_or_else(ack))[1..],
+        );
+        steps.extend([
+            ("delete", Value::Null, ack()),
+            ("read", Value::Null, json!({"why": "absent"})),
+        ]);
+        for (value, body) in (31..).zip(&timeouts) {
+            steps.extend([("write", json!(value), ack()), timeout(body)]);
+        }
+        assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
+    }
+}
+
+#[test]
 fn timeouts_do_not_mark_a_new_key_because_they_hit_only_first_writes_or_only_later_ones() {
     let done = |is_new: bool| json!({"fine": true, "is_new": is_new});
     let lost = || ("write", json!(99), rejection());
