@@ -3,7 +3,6 @@
 //!
 //! A shortened test ends at the next recovery, and is never valid.
 
-use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, OnceLock};
 
 use perjury_checker::linearizability::{Proven, Watch};
@@ -11,6 +10,8 @@ use perjury_checker::{Event, Process};
 use perjury_nemesis::paced::Until;
 use perjury_results::TestRecord;
 use perjury_runner::{Notice, Phase, Runner};
+use perjury_runtime::mpsc::{SyncSender, sync_channel};
+use perjury_runtime::thread;
 use perjury_workloads::prefix::permits_loss;
 
 use crate::events::Events;
@@ -47,7 +48,7 @@ impl EarlyWarning {
     fn start(mut checker: Box<dyn Watch>, ends_test: bool) -> Self {
         let ((sender, events), found) = (sync_channel::<Event>(BACKLOG), Arc::new(OnceLock::new()));
         let result = Arc::downgrade(&found);
-        std::thread::spawn(move || {
+        thread::spawn(move || {
             for event in events {
                 let Some(result) = result.upgrade() else { return };
                 if let Some(proven) = checker.feed(&event) {

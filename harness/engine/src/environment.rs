@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::{Finding, History};
@@ -12,6 +12,7 @@ use perjury_model::Model;
 use perjury_nemesis::{FaultSort, Nemesis};
 use perjury_results::TestRecord;
 use perjury_runner::{Action, FinishedTest, Notice, Phase, Runner};
+use perjury_runtime::Instant;
 use perjury_verdict::Incident;
 use perjury_workloads::Workload;
 
@@ -152,7 +153,7 @@ pub struct RunContext<'a> {
     monitor: Option<LoadMonitor>,
     /// The instant from which the runner's times count.
     time_zero: Instant,
-    /// Set for external systems.
+    /// Set for external systems in real time.
     log_watcher: Option<LogWatcher>,
     /// A folder whose file system was full when something failed.
     full_disk: Option<PathBuf>,
@@ -169,7 +170,8 @@ impl<'a> RunContext<'a> {
     ) -> Self {
         RunContext {
             monitor: (record.environment != "sim").then(LoadMonitor::start),
-            log_watcher: record.is_external().then(|| LogWatcher::start(logs.clone())),
+            log_watcher: (record.is_external() && !perjury_runtime::is_simulated())
+                .then(|| LogWatcher::start(logs.clone())),
             logs,
             events,
             check_limit,
@@ -254,7 +256,7 @@ impl<'a> RunContext<'a> {
                 let zero = *time_zero.get_or_insert_with(|| Instant::now() - Duration::from_nanos(now));
                 if let Some(watcher) = watcher.take() {
                     // A watcher that has failed reports that when the run ends.
-                    let _ = watcher.send(zero);
+                    let _ = watcher.send(zero.into());
                 }
                 runner.step(now, input, actions);
                 for action in &mut actions[earlier..] {

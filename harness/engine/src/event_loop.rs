@@ -1,12 +1,12 @@
-//! The event loop of every test in real time. It passes inputs to the runner, and the runner's actions to a cluster.
+//! The event loop of every test but those of the simulator. It passes inputs to the runner, and the runner's actions to a cluster.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::mpsc::Sender;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_nemesis::ResolvedFault;
 use perjury_runner::{Action, Answer, Attempt, ClusterView, Input, Notice, Phase};
+use perjury_runtime::Instant;
 use perjury_workloads::Call;
 
 /// The most events handled in a row, so that busy nodes cannot starve timers, faults and Ctrl-C.
@@ -25,12 +25,6 @@ impl Interrupter {
     /// A handle that calls `interrupt`.
     pub fn new(interrupt: impl Fn() + Send + Sync + 'static) -> Self {
         Interrupter(Arc::new(interrupt))
-    }
-
-    /// A handle that sends an event to a cluster's queue.
-    pub fn from_sender<E: Send + 'static>(events: Sender<E>, event: fn() -> E) -> Self {
-        // Sending fails only if the run is over.
-        Interrupter(Arc::new(move || drop(events.send(event()))))
     }
 
     /// Makes the runner heal all faults and stop, so that the history so far is checked.
@@ -54,7 +48,7 @@ pub trait Cluster {
     fn receive(&mut self, wait: Duration, inbox: &mut Inbox) -> bool;
 
     /// Does the work that is due, and returns when more will be due.
-    fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant>;
+    fn tick(&mut self, inbox: &mut Inbox) -> Option<std::time::Instant>;
 
     /// Which nodes are running, and which one is the leader.
     fn current_view(&mut self) -> ClusterView;
@@ -154,7 +148,7 @@ pub fn run(cluster: &mut dyn Cluster, step: Step<'_>, listener: &mut dyn FnMut(&
                 return inbox.begin;
             }
         }
-        let due = cluster.tick(&mut inbox);
+        let due = cluster.tick(&mut inbox).map(Instant::from);
         let view = cluster.current_view();
         if known_view.as_ref() != Some(&view) {
             known_view = Some(view.clone());

@@ -1,10 +1,11 @@
 //! Measures the load of the control node's machine.
 
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
-use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
+use perjury_runtime::Instant;
+use perjury_runtime::mpsc::{self, RecvTimeoutError, Sender};
+use perjury_runtime::thread::{self, JoinHandle};
 use perjury_verdict::load::{LoadSample, SAMPLE_EVERY_MS, SAMPLE_WORK_MS};
 
 const SAMPLE_EVERY: Duration = Duration::from_millis(SAMPLE_EVERY_MS);
@@ -38,17 +39,21 @@ impl LoadMonitor {
                 if is_last && samples.is_empty() && late.is_zero() {
                     return samples;
                 }
-                samples.extend(time_work().map(|took| Sample {
-                    ended: Instant::now(),
-                    late,
-                    took,
-                }));
+                samples.extend(
+                    perjury_runtime::simulate_work(SAMPLE_WORK)
+                        .or_else(time_work)
+                        .map(|took| Sample {
+                            ended: Instant::now(),
+                            late,
+                            took,
+                        }),
+                );
                 if is_last {
                     return samples;
                 }
             }
         };
-        let thread = std::thread::Builder::new().spawn(sample_until_stopped).ok();
+        let thread = thread::try_spawn(sample_until_stopped).ok();
         LoadMonitor { stop, thread }
     }
 

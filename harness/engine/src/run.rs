@@ -1,10 +1,9 @@
 //! Runs a test, checks it and stores it.
 
-use std::time::Instant;
-
 use perjury_checker::words::join_with_and;
 use perjury_results::{RunOutcome, RunStore, RunWriter, TestRecord};
 use perjury_runner::{HarnessError, HarnessErrorKind, Notice};
+use perjury_runtime::Instant;
 use perjury_workloads::{Gap, GapKind};
 
 use crate::crash_states;

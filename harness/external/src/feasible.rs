@@ -10,7 +10,7 @@ use perjury_nemesis::{ExternalFault, Fault, FaultSort, Nemesis, Packets, Plan, k
 use perjury_results::TestRecord;
 
 use crate::layout::Addressing;
-use crate::targets;
+use crate::{simulation, targets};
 use perjury_inject::host::allowed;
 use perjury_inject::host::failpoints::Instrumentation;
 use perjury_inject::net::{self, LinkFault, Net, NetworkKind};
@@ -107,6 +107,9 @@ pub(super) fn local_network(
     breaks_links: bool,
     seed: u64,
 ) -> io::Result<(Box<dyn Net>, Option<String>)> {
+    if let Some(machine) = simulation::machine() {
+        return Ok((machine.network(), None));
+    }
     let shares_localhost = Addressing::of(system_file, nodes).shares_localhost;
     let is_fixed = system_file.has_fixed_addresses();
     let start = |kind| match kind {

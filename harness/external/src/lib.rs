@@ -13,6 +13,7 @@
 //!   one request.
 //! - `declared` enables `table`, `scan` and `txn-scan` only where a file declares them, because released files may use the names of
 //!   these workloads and their operations for their own.
+//! - `simulation` has the seams at which Perjury's own tests replace processes and sockets.
 //! - `crash_states` keeps the paths and addresses between restarts, and decides which instants can be trusted.
 
 mod build_files;
@@ -30,6 +31,7 @@ pub mod installed;
 pub mod layout;
 pub mod load;
 pub mod repertoire;
+pub mod simulation;
 mod system;
 pub mod systems;
 pub mod targets;

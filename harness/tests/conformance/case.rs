@@ -8,10 +8,17 @@ use crate::habit::{BROKEN_TOOLS, FOLLOWER_HABITS, HABITS, Habit, LAG_HABITS};
 use crate::known::{self, Known};
 use crate::load::{self, Load};
 use crate::random::{Random, Stream};
+use crate::speed::Speed;
 use crate::{convergence, failover};
 
 /// The default length of the main phase.
 const TIME_LIMIT_MS: u64 = 3_000;
+
+/// Of every thousand seeds, this many include the reserved ones, whose cases would be too rare by chance.
+const SEEDS_WITH_RESERVED: u64 = 300;
+
+/// The calls that open the test of a model are over by then. A bug among them makes the verdict unknown.
+const MODEL_OPENING_MS: u64 = 900;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Workload {
@@ -29,6 +36,12 @@ pub enum Workload {
     UniqueIds,
     /// The system file's own workload, with its own checker.
     Rows,
+    Scan,
+    TxnScan,
+    Table,
+    /// This and the next are models.
+    Guests,
+    Inventory,
 }
 
 /// Behaviour that the declared guarantee forbids.
@@ -58,6 +71,14 @@ pub enum Bug {
     SilentDivergence,
     /// A restarted node has a damaged page that clients never read.
     SilentCorruption,
+    /// A resent operation takes effect again.
+    IgnoresRequestIds,
+    /// The same after a restart.
+    ForgetsRequestIds,
+    /// From some time on, these get only server errors.
+    WritesFailForGood,
+    ReadsFailForGood,
+    NodeFailsForGood,
     /// A leader that is cut off from its peers keeps serving reads. Only `failover` has cases with it.
     DeposedLeaderReads,
     /// A restarted follower is ready, but responds to no operation. Only `dialect` has cases with it.
@@ -88,6 +109,8 @@ pub enum Fault {
     Partition,
     /// Partitions from Perjury's own plan.
     GeneratedPartitions,
+    /// Kills, pauses and partitions from Perjury's own plan.
+    GeneratedMix,
     /// A kill, a pause and a partition, each of the next leader.
     ThreeFailovers,
 }
@@ -126,6 +149,7 @@ pub struct Case {
     pub time_limit_ms: u64,
     pub uses_driver: bool,
     pub dialect: Dialect,
+    pub speed: Speed,
     pub ending: Ending,
 }
 
@@ -134,6 +158,7 @@ impl Workload {
     pub const ALL: &[Self] = &[
         Self::Register, Self::Cas, Self::Delete, Self::Append, Self::Set, Self::Counter, Self::TxnAppend,
         Self::Queue, Self::Kafka, Self::Watch, Self::Lock, Self::UniqueIds, Self::Rows,
+        Self::Scan, Self::TxnScan, Self::Table, Self::Guests, Self::Inventory,
     ];
 
     /// Its name for `--workload`, and its operations in a system file.
@@ -152,7 +177,16 @@ impl Workload {
             Self::Lock => ("lock", &["acquire", "release"]),
             Self::UniqueIds => ("unique-ids", &["generate"]),
             Self::Rows => ("rows", &["insert", "scan"]),
+            Self::Scan => ("scan", &["read", "write", "delete", "scan", "delete_range"]),
+            Self::TxnScan => ("txn-scan", &["txn"]),
+            Self::Table => ("table", &["table"]),
+            Self::Guests => ("guests", &["invite", "list"]),
+            Self::Inventory => ("inventory", &["buy", "stock"]),
         }
+    }
+
+    pub fn has_model(self) -> bool {
+        matches!(self, Self::Guests | Self::Inventory)
     }
 }
 
@@ -163,28 +197,45 @@ impl Bug {
         Self::FailedWriteApplied, Self::CasIgnoresPrecondition, Self::Duplicate, Self::TwoLockHolders,
         Self::EndlessCompaction, Self::NeverListensAgain, Self::NeverReadyAgain, Self::ErrorsAfterRestart,
         Self::NoWritesAfterRestart, Self::CannotRestart, Self::Crash, Self::SilentDivergence, Self::SilentCorruption,
+        Self::IgnoresRequestIds, Self::ForgetsRequestIds, Self::WritesFailForGood, Self::ReadsFailForGood, Self::NodeFailsForGood,
     ];
 
     /// The workloads in which the store can name a witness of this bug.
     pub fn workloads(self) -> &'static [Workload] {
         use Workload::*;
         match self {
-            Self::StaleRead | Self::NoReplication => &[Register, Cas, Append, Set, Counter, TxnAppend],
+            Self::StaleRead => &[
+                Register, Cas, Delete, Append, Set, Counter, TxnAppend, Scan, TxnScan, Table, Guests,
+                Inventory,
+            ],
+            Self::NoReplication => &[Register, Cas, Append, Set, Counter, TxnAppend, Scan, TxnScan],
+            Self::IgnoresRequestIds | Self::ForgetsRequestIds => &[Append, Set, Guests],
+            Self::ReadsFailForGood => &[Register, Cas, Append, Set, Counter, Kafka, Scan],
             Self::LossDuringCatchUp => &[Set, Counter],
             Self::DeposedLeaderReads | Self::HungFollower => &[Register, Cas, Append, Set, Counter],
             Self::SurvivedPanic | Self::FatalPanic | Self::FatalSignal => &[Register],
             Self::LostWrite => &[
                 Register, Cas, Append, Set, Counter, TxnAppend, Queue, Queue, Queue, Kafka, Watch, Rows,
+                Delete, Scan, TxnScan, Table, Guests, Inventory,
             ],
-            Self::LostOnRestart => &[Register, Append, Set, Counter, TxnAppend, Queue, Kafka, Rows],
-            Self::PhantomValue => &[Register, Cas, Delete, Append, Set, Counter, Queue],
+            Self::LostOnRestart => &[
+                Register, Append, Set, Counter, TxnAppend, Queue, Kafka, Rows, Scan, TxnScan, Guests,
+                Inventory,
+            ],
+            Self::PhantomValue => &[
+                Register, Cas, Delete, Append, Set, Counter, Queue, Scan, TxnScan, Guests, Inventory,
+            ],
             Self::FailedWriteApplied => &[Register, Append, Set, Queue, Kafka],
-            Self::CasIgnoresPrecondition => &[Cas],
+            Self::CasIgnoresPrecondition => &[Cas, Guests, Inventory],
             Self::Duplicate => &[UniqueIds, Queue, Kafka, Lock],
             Self::TwoLockHolders => &[Lock],
             Self::EndlessCompaction => &[Watch],
-            Self::NoWritesAfterRestart | Self::Crash => &[Register, Cas, Append, Set, Queue, Kafka, Rows],
-            Self::NeverListensAgain
+            Self::NoWritesAfterRestart | Self::Crash => {
+                &[Register, Cas, Append, Set, Queue, Kafka, Rows, Scan, Guests]
+            }
+            Self::WritesFailForGood
+            | Self::NodeFailsForGood
+            | Self::NeverListensAgain
             | Self::NeverReadyAgain
             | Self::ErrorsAfterRestart
             | Self::SilentDivergence
@@ -214,8 +265,10 @@ impl Bug {
     }
 
     fn needs_restart(self) -> bool {
-        matches!(self, Self::LostOnRestart | Self::NoWritesAfterRestart)
-            || self.breaks_one_node()
+        matches!(
+            self,
+            Self::LostOnRestart | Self::NoWritesAfterRestart | Self::ForgetsRequestIds
+        ) || self.breaks_one_node()
             || self.is_silent()
     }
 
@@ -235,12 +288,17 @@ impl Bug {
 impl Case {
     pub fn generate(seed: u64) -> Self {
         let mut random = Random::new(seed, Stream::Case);
-        // Every workload can lose a write, so that bug gets more cases.
-        let bugs = [Bug::ALL, &[Bug::LostWrite; 4]].concat();
+        // Every workload can lose a write, and most can read a stale value, so those bugs get more cases.
+        let bugs = [Bug::ALL, &[Bug::LostWrite; 5], &[Bug::StaleRead; 2]].concat();
         let bug = random.percent(42).then(|| random.pick(&bugs));
         let workloads = [
             Workload::ALL,
-            &[Workload::Register, Workload::Queue, Workload::Rows],
+            &[
+                Workload::Register,
+                Workload::Register,
+                Workload::Cas,
+                Workload::Queue,
+            ],
         ]
         .concat();
         let workload = random.pick(bug.map_or(&workloads[..], |bug| bug.workloads()));
@@ -279,9 +337,11 @@ impl Case {
             time_limit_ms: TIME_LIMIT_MS,
             uses_driver: random.percent(35),
             dialect: Dialect::generate(seed),
+            speed: Speed::Instant,
             ending,
         };
-        if seed % 50 == 49 {
+        let may_be_reserved = seed % 1_000 < SEEDS_WITH_RESERVED;
+        if may_be_reserved && seed % 50 == 49 {
             // Too rare by chance: a queue drops a message or two, long after some dequeues timed out.
             (case.bug, case.workload, case.ending) =
                 (Some(Bug::LostWrite), Workload::Queue, Ending::TimeLimit);
@@ -294,9 +354,21 @@ impl Case {
             known::replace,
             convergence::replace,
         ];
-        if let Some(case) = families.iter().find_map(|replace| replace(&case)) {
+        if let Some(case) = families
+            .iter()
+            .filter(|_| may_be_reserved)
+            .find_map(|replace| replace(&case))
+        {
             return case;
         }
+        case.speed = Speed::generate(seed);
+        if case.workload.has_model() {
+            case.bug_onset_ms = case.bug_onset_ms.max(MODEL_OPENING_MS);
+        }
+        if matches!(case.bug, Some(Bug::IgnoresRequestIds | Bug::ForgetsRequestIds)) {
+            case.habits.insert(Habit::Idempotent);
+        }
+        failover::add_elections(&mut case);
         if case.is(Bug::Duplicate) && case.workload == Workload::Lock {
             case.habits.insert(Habit::FencingTokens);
         }
@@ -319,7 +391,11 @@ impl Case {
                 case.load.insert(option);
             }
         }
-        load::with_bug_of_option(case)
+        if may_be_reserved {
+            load::with_bug_of_option(case)
+        } else {
+            case
+        }
     }
 
     /// Whether a habit applies to this case and is legal together with the habits chosen so far.
@@ -335,6 +411,9 @@ impl Case {
         let misses_messages = is(&[Queue]) && (self.has(VeryLateRedelivery) || self.is(Bug::LostWrite));
         match habit {
             ErrorBodies | FailureBodies | ErrorsAfterEffect | CutOffResponses if misses_messages => false,
+            UndeclaredRejections => is_http && !misses_messages && !is(&[Rows, Table]),
+            BareBodies | FailureBodies if self.has(UndeclaredRejections) => false,
+            NumbersAsStrings if is(&[Guests, Table]) => false,
             BareBodies | NumbersAsStrings | OkRule | FailureBodies => is_http,
             MissingIs404 => reads_keys,
             MissingIs400 => reads_keys && !is(&[Rows]) && !self.has(MissingIs404),
@@ -344,18 +423,23 @@ impl Case {
             OffsetGaps => is(&[Kafka, Watch]),
             BareMessages => is(&[Kafka]) && is_legal && !self.has(LargeNumbers),
             // A single storage node has no peer to differ from.
-            StorageRole if self.is(Bug::SilentDivergence) => false,
+            StorageRole
+                if self.is(Bug::SilentDivergence)
+                    || self.is(Bug::NodeFailsForGood)
+                    || self.has(Elections) =>
+            {
+                false
+            }
+            EventualLag | SequentialLag | LeaderMoves if self.has(Elections) => false,
             StorageRole => matches!(self.fault, Fault::Kill | Fault::Pause),
             EventualLag => is(&[Register, Set, Counter, Kafka]) && is_legal,
             SequentialLag => is(&[Register, Set, Counter]) && is_legal && !self.has(EventualLag),
             Backlog
             | Resync
             | Elections
-            | ShortTerms
             | HandoverInRecovery
             | HandoverInFinalReads
             | FollowersServeExistingKeys
-            | ReportsLeader
             | BlockingDequeues => false,
             DeclaresRegular => is(&[Register, Set]) && !self.lags(),
             RejectingFollowers | UnavailableFollowers | RedirectingFollowers => {
@@ -379,6 +463,21 @@ impl Case {
                 self.uses_driver && !self.has_any(BROKEN_TOOLS) && !self.has(VeryLateRedelivery)
             }
             CheckerCrashes => is(&[Rows]),
+            ReportsLeader | ShortTerms => self.has(Elections),
+            DefaultTiming => self.fault == Fault::GeneratedMix && self.ending == Ending::TimeLimit,
+            Idempotent => {
+                is(&[Append, Set, Counter, Guests, Inventory])
+                    && !self.lags()
+                    && !self.is(Bug::FailedWriteApplied)
+            }
+            CreatesObjects => is_http && is(&[Guests, Inventory, Counter]),
+            Login => is_http && !misses_messages,
+            // The file declares that 400 means a missing key.
+            DenialIs400 if self.has(MissingIs400) => false,
+            PublicReads | SessionsInMemory | DenialIs400 | RenewsLogin => self.has(Login),
+            TokensExpire => self.has(Login) && !self.has(SessionsInMemory),
+            DefaultKeys => is(&[Register, Cas]) && !self.lags() && self.ending != Ending::Hunt,
+            FixedKeys | LimitedRoom => self.has(DefaultKeys) && is_legal && !self.has(FixedKeys),
             ErrorBodies | ErrorsAfterEffect | CutOffResponses | UnframedResponses | SlowStart
             | UnreadyAtFirst | DataChecks => true,
         }
@@ -447,10 +546,11 @@ impl Case {
             // A known anomaly may keep the checker from reaching the rest of its key.
             || self.known() == Some(Known::StaleRead)
             || (self.uses_driver && !self.dialect.has_responded_field && has_unfamiliar_errors)
-            || self.has(Habit::BlockingDequeues)
+            || self.has_any(&[Habit::BlockingDequeues, Habit::UndeclaredRejections])
+            || (self.has_any(&[Habit::SessionsInMemory, Habit::TokensExpire]) && !self.has(Habit::RenewsLogin))
             || matches!(
                 self.fault,
-                KillAll | Generated | GeneratedPartitions | LostResponse | HalfDone | UndoFails
+                KillAll | Generated | GeneratedPartitions | GeneratedMix | LostResponse | HalfDone | UndoFails
             )
             || self.has_any(BROKEN_TOOLS)
             || self.is(Bug::EndlessCompaction)
@@ -466,7 +566,11 @@ impl fmt::Display for Case {
         } else {
             "HTTP"
         };
-        write!(f, "{:?} by {client}, ", self.workload)?;
+        write!(
+            f,
+            "store {}: {:?} by {client}, {:?}, ",
+            self.seed, self.workload, self.speed
+        )?;
         match self.bug {
             Some(bug) => write!(f, "bug {bug:?}")?,
             None => write!(f, "no bug")?,

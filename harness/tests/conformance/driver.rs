@@ -1,32 +1,32 @@
 //! The store's driver, and the checker of the workload `rows`.
 
 use std::collections::BTreeSet;
-use std::io::{self, BufRead, Read, Write};
-use std::net::TcpStream;
-use std::process::ExitCode;
-use std::thread::sleep;
+use std::io::{self, Read, Write};
+use std::sync::Arc;
 use std::time::Duration;
 
+use perjury_runtime::thread::{self, sleep};
 use serde_json::{Value, json};
 
 use crate::case::{Case, Workload};
 use crate::dialect::Timeouts;
 use crate::habit::Habit;
-use crate::replica::random;
+use crate::os::{Stdio, Stream, random};
 use crate::truth::History;
 
 /// A driver that hangs or exits does so at this request, not counting probes.
 const FATAL_REQUEST: usize = 100;
 
-fn respond(response: &Value) {
-    // The control node may be gone.
-    let _ = writeln!(io::stdout().lock(), "{response}");
-}
-
 /// Runs the driver until its input ends.
-pub fn main(case: &Case) -> io::Result<()> {
-    let mut lines = io::stdin().lock().lines();
-    let hello: Value = serde_json::from_str(&lines.next().unwrap_or(Ok(String::new()))?)?;
+pub fn main(
+    case: Case,
+    Stdio {
+        input: mut lines,
+        write,
+    }: Stdio,
+) -> io::Result<()> {
+    let case = Arc::new(case);
+    let hello: Value = serde_json::from_str(&lines.next().unwrap_or_default())?;
     if case.has(Habit::SlowDriver) {
         sleep(Duration::from_secs(1));
     }
@@ -34,10 +34,9 @@ pub fn main(case: &Case) -> io::Result<()> {
     let operations: Vec<_> = operations
         .map(|f| if f == "members" { "read" } else { f })
         .collect();
-    respond(&json!({"hello": 1, "ops": operations}));
+    write(json!({"hello": 1, "ops": operations}).to_string());
     let mut count = 0;
     for line in lines {
-        let line = line?;
         count += usize::from(!line.contains("probe"));
         if count == FATAL_REQUEST && case.has(Habit::DriverHangs) {
             sleep(Duration::from_secs(3_600));
@@ -48,7 +47,8 @@ pub fn main(case: &Case) -> io::Result<()> {
         let request: Value = serde_json::from_str(&line)?;
         let node = &hello["nodes"][request["node"].as_str().unwrap_or_default()];
         let (case, address) = (case.clone(), node["http"].as_str().unwrap_or_default().to_owned());
-        std::thread::spawn(move || {
+        let write = Arc::clone(&write);
+        thread::spawn(move || {
             let mut response = match case.has(Habit::DriverContradictsItself) && random().is_multiple_of(15) {
                 true => json!({"ok": true, "info": "the request was not sent"}),
                 false => {
@@ -59,7 +59,7 @@ pub fn main(case: &Case) -> io::Result<()> {
                 sleep(Duration::from_millis(random() % 120));
             }
             response["id"] = request["id"].clone();
-            respond(&response);
+            write(response.to_string());
         });
     }
     Ok(())
@@ -72,15 +72,17 @@ fn perform(case: &Case, address: &str, request: &Value) -> Option<Value> {
         f => f,
     };
     let key = request["key"].as_str().unwrap_or_default();
-    let (path, body) = match f {
+    let (mut path, body) = match f {
         "cas" => (
             format!("/cas/{key}/{}/{}", request["old"], request["new"]),
             String::new(),
         ),
-        "txn" => ("/txn".to_owned(), request["value"].to_string()),
+        "txn" | "table" => (format!("/{f}"), request["value"].to_string()),
+        _ if request["value"].is_array() => (format!("/{f}/{key}"), request["value"].to_string()),
         _ => (format!("/{f}/{key}/{}", request["value"]), String::new()),
     };
-    let Ok(mut stream) = TcpStream::connect(address) else {
+    path.extend(request["request_id"].as_str().map(|id| format!("?id={id}")));
+    let Ok(stream) = Stream::connect(address) else {
         return Some(case.dialect.refused());
     };
     if case.dialect.timeouts != Timeouts::Unreported {
@@ -94,11 +96,11 @@ fn perform(case: &Case, address: &str, request: &Value) -> Option<Value> {
         "POST {path} HTTP/1.1\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
     );
-    stream.write_all(message.as_bytes()).ok()?;
+    (&stream).write_all(message.as_bytes()).ok()?;
     // Every body is one JSON object, which also shows where the response ends.
     let (mut received, mut buffer) = (String::new(), [0; 4096]);
     let (head, body) = loop {
-        let length = match stream.read(&mut buffer) {
+        let length = match (&stream).read(&mut buffer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 return Some(case.dialect.timed_out(request["f"] == "read"));
             }
@@ -122,10 +124,10 @@ fn perform(case: &Case, address: &str, request: &Value) -> Option<Value> {
 }
 
 /// Checks that every acknowledged row is in a scan. Like a user's checker, it relies on the final reads.
-pub fn check_rows(case: &Case, history: &str) -> io::Result<ExitCode> {
+pub fn check_rows(case: &Case, history: &str) -> io::Result<u8> {
     if case.has(Habit::CheckerCrashes) {
         eprintln!("TypeError: Cannot read properties of undefined\n    at check (check.js:7:3)");
-        return Ok(ExitCode::FAILURE);
+        return Ok(1);
     }
     let history = History::parse(&std::fs::read_to_string(history)?);
     let succeeded = |f| {
@@ -138,5 +140,5 @@ pub fn check_rows(case: &Case, history: &str) -> io::Result<ExitCode> {
     let lost = succeeded("insert").filter(|insert| !scanned.contains(&text(&insert.argument)));
     let lost = lost.count();
     println!("{lost} acknowledged rows are in no scan");
-    Ok(ExitCode::from(u8::from(lost > 0)))
+    Ok(u8::from(lost > 0))
 }

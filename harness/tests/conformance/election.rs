@@ -5,19 +5,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use perjury_runtime::Instant;
+use perjury_runtime::thread::sleep;
 
 use crate::case::Case;
 use crate::files::NODES;
+use crate::folder::OUTPUT;
 use crate::habit::Habit;
+use crate::os::Stream;
 use crate::request::Request;
-use crate::run::OUTPUT;
+use crate::simulation::RECOVERING;
 
-const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(80);
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(350);
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const SHORT_TERM: Duration = Duration::from_millis(1_500);
@@ -137,7 +140,7 @@ impl Election {
     }
 
     fn exchange_heartbeats(&self, peer: usize, address: &str) -> io::Result<()> {
-        let mut stream = TcpStream::connect(address)?;
+        let mut stream = &Stream::connect(address)?;
         stream.set_read_timeout(Some(RECONNECT_TIMEOUT))?;
         loop {
             let mut term = [0; size_of::<usize>()];
@@ -152,7 +155,8 @@ impl Election {
     pub fn on_request(&self, request: &Request) {
         // The main phase has probes too.
         let output = || std::fs::read_to_string(self.folder.join(OUTPUT)).unwrap_or_default();
-        let is_recovery = request.is_probe() && output().contains("waiting until");
+        let is_recovery = request.is_probe()
+            && (self.folder.join(RECOVERING).exists() || output().contains("waiting until"));
         let habit = match is_recovery {
             true => Habit::HandoverInRecovery,
             false => Habit::HandoverInFinalReads,

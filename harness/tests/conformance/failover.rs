@@ -67,3 +67,19 @@ pub fn replace(case: &Case) -> Option<Case> {
     }
     Some(case)
 }
+
+/// Lets the nodes of some ordinary cases elect a leader, so that partitions affect them.
+pub fn add_elections(case: &mut Case) {
+    let mut random = Random::new(case.seed, Stream::Failover);
+    // A leader would hide the first bug, and a kill the second.
+    let hides_bug = matches!(case.bug, Some(Bug::NoReplication | Bug::Crash));
+    if !random.percent(15) || hides_bug || case.ending == Ending::Hunt {
+        return;
+    }
+    case.habits.insert(Habit::Elections);
+    if matches!(case.fault, Fault::None | Fault::Generated | Fault::Pause) {
+        case.fault = random.pick(&[Fault::Partition, Fault::GeneratedMix, Fault::GeneratedMix]);
+        case.heal_at_ms += 500;
+        case.time_limit_ms += 1_000;
+    }
+}

@@ -1,36 +1,34 @@
 //! Writes a case as a user would: a system file, a fault plan and a command line.
 
 use std::io;
-use std::path::Path;
 
 use serde_json::{Value, json};
 
 use crate::case::{Bug, Case, Ending, Fault, Workload};
+use crate::folder::Folder;
 use crate::habit::Habit;
 use crate::known;
 use crate::load::Load;
+use crate::programs::{CHECKER, CRASH, DRIVER, NODE};
+use crate::state::models::{GUESTS_MODEL, STOCK_MODEL};
 
 pub const NODES: usize = 3;
 
-/// The store of runs, in the case's folder.
-pub const RUNS: &str = "runs";
-
-/// Writes the files into the case's folder, and returns Perjury's arguments.
-pub fn write(case: &Case, folder: &Path) -> io::Result<Vec<String>> {
-    let this = std::env::current_exe()?;
-    let program = |role: &str| format!("'{}' {role} {}", this.display(), case.seed);
+/// Writes the files into the case's folder, and returns Perjury's command line.
+pub fn write(case: &Case, folder: &Folder) -> io::Result<String> {
+    let program = |role| folder.program(role, case.seed);
     let tables = [
-        node_tables(case, &format!("{} '{}'", program(crate::NODE), folder.display())),
-        own_tables(case, &program(crate::CRASH), &program(crate::CHECKER)),
-        client_table(case, &program(crate::DRIVER)),
+        node_tables(case, &format!("{} '{}'", program(NODE)?, folder.path().display())),
+        own_tables(case, &program(CRASH)?, &program(CHECKER)?),
+        client_table(case, &program(DRIVER)?),
     ];
-    std::fs::write(folder.join("store.toml"), tables.concat())?;
+    folder.write("store.toml", tables.concat())?;
 
     let (workload, seed, limit_ms) = (case.workload.definition().0, case.seed, case.recovery_limit_ms());
-    let mut line = format!("--system ./store.toml --store {RUNS} --workload {workload} --seed {seed}");
+    let mut line = format!("--system ./store.toml --workload {workload} --seed {seed}");
     if matches!(case.ending, Ending::Hunt | Ending::HuntWithKnown(_)) {
-        std::fs::write(
-            folder.join("perjury.toml"),
+        folder.write(
+            "perjury.toml",
             format!("[test]\nrecovery-limit = \"{limit_ms}ms\"\n"),
         )?;
         line = format!("hunt {line} --nodes {NODES} --jobs 1");
@@ -42,11 +40,16 @@ pub fn write(case: &Case, folder: &Path) -> io::Result<Vec<String>> {
         };
     } else {
         let time_limit_ms = case.time_limit_ms;
-        line = format!("test {line} -t {time_limit_ms}ms --recovery-limit {limit_ms}ms --rate 60 -c 6");
+        line = match case.has(Habit::DefaultTiming) {
+            true => format!("test {line} --rate 15 -c 6"),
+            false => format!("test {line} -t {time_limit_ms}ms --recovery-limit {limit_ms}ms --rate 60 -c 6"),
+        };
         if case.has(Habit::CountOverridden) {
             line += &format!(" --nodes {NODES}");
         }
         line += match case.workload {
+            _ if case.has(Habit::DefaultKeys) => "",
+            Workload::Table => "",
             Workload::Queue => " --keys 1",
             Workload::Lock => " --keys 3",
             _ => " --keys 2",
@@ -63,16 +66,20 @@ pub fn write(case: &Case, folder: &Path) -> io::Result<Vec<String>> {
                 " --network proxies --nemesis partition-leader --interval 2s"
             }
             Fault::GeneratedPartitions => " --network proxies --nemesis partition --interval 1500ms",
+            Fault::GeneratedMix if case.has(Habit::DefaultTiming) => {
+                " --network proxies --nemesis kill,partition"
+            }
+            Fault::GeneratedMix => " --network proxies --nemesis kill,pause,partition --interval 1s",
             Fault::Partition | Fault::ThreeFailovers => {
                 " --network proxies --plan plan.json --request-timeout 500ms"
             }
             _ => " --plan plan.json",
         };
         if let Some(plan) = plan(case) {
-            std::fs::write(folder.join("plan.json"), plan.to_string())?;
+            folder.write("plan.json", plan.to_string())?;
         }
     }
-    Ok(line.split(' ').map(str::to_owned).collect())
+    Ok(line)
 }
 
 fn plan(case: &Case) -> Option<Value> {
@@ -97,6 +104,7 @@ fn injection(fault: Fault, node: usize) -> Option<Value> {
         Fault::None
         | Fault::Generated
         | Fault::GeneratedPartitions
+        | Fault::GeneratedMix
         | Fault::LostResponse
         | Fault::ThreeFailovers => return None,
         Fault::Partition => json!({"kind": "partition", "shape": {"alone": target}}),
@@ -168,6 +176,16 @@ fn own_tables(case: &Case, crash: &str, checker: &str) -> String {
         tables += "[workload.rows]\noperations = [\"insert\"]\nfinal = [\"scan\"]\n";
         tables += &entry("check", &format!("{checker} {{{{ history }}}}"));
     }
+    tables += match case.workload {
+        Workload::Guests => GUESTS_MODEL,
+        Workload::Inventory => STOCK_MODEL,
+        Workload::Scan => {
+            "[scan]\natomic = true\nsupports = ['bounds', 'limit', 'descending', 'delete_range']\n"
+        }
+        Workload::TxnScan => "[scan]\natomic = true\nsupports = ['bounds', 'limit', 'descending']\n",
+        Workload::Table => "[table]\nsupports = ['transactions', 'descending']\nsnapshot = 'begin'\n",
+        _ => "",
+    };
     if let Some(known) = case.known() {
         tables += &format!("[hunt]\nknown = [{:?}]\n", known.entry());
     }
@@ -183,6 +201,7 @@ fn client_table(case: &Case, driver: &str) -> String {
             "exactly-once",
             case.workload == Workload::Queue && case.is(Bug::Duplicate),
         ),
+        ("strong-snapshot-isolation", case.workload == Workload::Table),
         ("mutex", case.workload == Workload::Lock),
         ("fencing", case.has(Habit::FencingTokens)),
     ];
@@ -194,6 +213,12 @@ fn client_table(case: &Case, driver: &str) -> String {
     if case.has(Habit::StorageRole) {
         table += &entry("role", "gateway");
     }
+    if case.workload == Workload::TxnScan {
+        table += "txn_steps = ['scan', 'delete', 'delete_range']\n";
+    }
+    if case.has(Habit::Idempotent) {
+        table += &entry("idempotent", case.operations()[0]);
+    }
     if case.uses_driver {
         let pad = if case.uses(Load::ValueSize) {
             "pad = true\n"
@@ -203,6 +228,24 @@ fn client_table(case: &Case, driver: &str) -> String {
         return table + &entry("driver", driver) + pad;
     }
     table += &entry("fail", "status == 421");
+    if case.workload.has_model() {
+        table += &entry("refused", "status == 412");
+    }
+    if case.has(Habit::CreatesObjects) {
+        let id = if case.has(Habit::BareBodies) {
+            "json"
+        } else {
+            "json.value"
+        };
+        table += &format!("create = {{ request = 'POST /create/{{{{ key }}}}', keep.id = '{id}' }}\n");
+    }
+    if case.has(Habit::Login) {
+        table +=
+            "setup = 'POST /login'\nfrom_setup.token = 'json.token'\nheaders.Authorization = '{{ token }}'\n";
+    }
+    if case.has(Habit::RenewsLogin) {
+        table += &entry("renew_login", "POST /login");
+    }
     if let Some(rule) = ok_rule(case) {
         table += &entry("ok", &rule);
     }
@@ -235,7 +278,14 @@ fn ok_rule(case: &Case) -> Option<String> {
 
 fn operation(case: &Case, f: &str) -> String {
     let mut request = match f {
-        "read" | "members" | "scan" => format!("GET /{f}/{{{{ key }}}}"),
+        "scan" if case.workload == Workload::Scan => {
+            "POST /scan/{{ key }} {{ [start, end, limit, descending]|tojson }}".to_owned()
+        }
+        "delete_range" => "POST /delete_range/{{ key }} {{ [start, end]|tojson }}".to_owned(),
+        "table" => "POST /table {{ step|tojson }}".to_owned(),
+        "invite" => "POST /invite/{{ key }}/{{ guest }}".to_owned(),
+        "buy" => "POST /buy/{{ key }}/{{ n }}".to_owned(),
+        "read" | "members" | "scan" | "list" | "stock" => format!("GET /{f}/{{{{ key }}}}"),
         "poll" => "GET /poll/{{ key }}/{{ offset }}".to_owned(),
         "watch" => "GET /watch/{{ key }}/{{ revision }}".to_owned(),
         "cas" => "POST /cas/{{ key }}/{{ old }}/{{ new }}".to_owned(),
@@ -246,6 +296,12 @@ fn operation(case: &Case, f: &str) -> String {
         "delete" | "dequeue" | "generate" => format!("POST /{f}/{{{{ key }}}}"),
         _ => format!("POST /{f}/{{{{ key }}}}/{{{{ value }}}}"),
     };
+    if case.has(Habit::Idempotent) && f == case.operations()[0] {
+        request += "?id={{ request_id }}";
+    }
+    if case.has(Habit::CreatesObjects) {
+        request = request.replace("{{ key }}", "{{ id }}");
+    }
     if case.uses(Load::ValueSize) {
         for name in ["value", "old", "new", "steps"] {
             request = request.replace(&format!("{{ {name}"), &format!("{{ {name}|pad"));
@@ -254,7 +310,8 @@ fn operation(case: &Case, f: &str) -> String {
     let is_bare = case.has(Habit::BareBodies);
     let needs_expression = match f {
         "write" => case.workload == Workload::Watch,
-        "delete" | "append" | "add" | "increment" | "enqueue" | "release" | "insert" => false,
+        "delete" | "append" | "add" | "increment" | "enqueue" | "release" | "insert" | "delete_range"
+        | "invite" | "buy" => false,
         "cas" => true,
         _ => !is_bare,
     };

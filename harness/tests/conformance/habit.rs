@@ -79,11 +79,36 @@ pub enum Habit {
     ReportsLeader,
     /// A dequeue from the workload's queue waits for a message until its client gives up.
     BlockingDequeues,
+    /// Some responses are `200 {"success": false, …}`, which the file does not describe.
+    UndeclaredRejections,
+    /// Updates have request IDs, so clients resend them.
+    Idempotent,
+    /// The file has `create`.
+    CreatesObjects,
+    /// Requests need a token from `setup`.
+    Login,
+    /// Reads need no token.
+    PublicReads,
+    /// A restart of any node invalidates the tokens.
+    SessionsInMemory,
+    TokensExpire,
+    DenialIs400,
+    /// The file has `renew_login`.
+    RenewsLogin,
+    /// There is no `--keys`, so registers get fresh keys.
+    DefaultKeys,
+    /// Only the workload's own keys can be written, and the file does not say so.
+    FixedKeys,
+    /// The store fills up with fresh keys.
+    LimitedRoom,
+    /// There are no time limits, so faults wait for failovers.
+    DefaultTiming,
 }
 
 /// Each habit, with its probability in percent where it applies.
 pub const HABITS: &[(Habit, u64)] = &[
     (Habit::VeryLateRedelivery, 25),
+    (Habit::UndeclaredRejections, 10),
     (Habit::BareBodies, 35),
     (Habit::MissingIs404, 25),
     (Habit::MissingIs400, 12),
@@ -124,6 +149,20 @@ pub const HABITS: &[(Habit, u64)] = &[
     (Habit::DriverContradictsItself, 12),
     (Habit::CheckerCrashes, 15),
     (Habit::DataChecks, 30),
+    (Habit::Idempotent, 40),
+    (Habit::CreatesObjects, 40),
+    (Habit::Login, 15),
+    (Habit::PublicReads, 40),
+    (Habit::SessionsInMemory, 70),
+    (Habit::TokensExpire, 40),
+    (Habit::DenialIs400, 40),
+    (Habit::RenewsLogin, 65),
+    (Habit::DefaultKeys, 40),
+    (Habit::FixedKeys, 25),
+    (Habit::LimitedRoom, 30),
+    (Habit::ReportsLeader, 50),
+    (Habit::ShortTerms, 15),
+    (Habit::DefaultTiming, 20),
 ];
 
 pub const FOLLOWER_HABITS: &[Habit] = &[

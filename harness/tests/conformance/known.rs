@@ -4,9 +4,8 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{Signal, raise};
-
 use crate::case::{Bug, Case, Ending, Fault, Workload};
+use crate::os;
 use crate::request::Request;
 use crate::truth::{self, Record, Witness};
 
@@ -131,7 +130,7 @@ impl Failures {
         witness(Witness::All(vec![request.ended("info")]));
         match bug {
             // Like the OOM killer, this leaves neither a report nor a core file.
-            Bug::FatalSignal => raise(Signal::SIGKILL).expect("a valid signal"),
+            Bug::FatalSignal => os::die(),
             _ => exit_with_panic(NEW_REPORT),
         }
     }

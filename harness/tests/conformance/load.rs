@@ -7,16 +7,14 @@ use libtest_mimic::Failed;
 use regex::{Captures, Regex};
 use serde_json::Value;
 
-use crate::campaign;
 use crate::case::{Bug, Case, Ending, Fault, Workload};
+use crate::folder::Mode;
 use crate::habit::Habit;
-use crate::run::{Truth, Verdict};
+use crate::outcome::{Scenario, Truth, Verdict};
+use crate::speed::Speed;
 
 /// From this seed on, and again every 50 seeds, each option has a case with its bug.
 const FIRST_BUG_SEED: u64 = 41;
-
-/// A busy machine may keep a run from reaching its bug.
-const ATTEMPTS: u64 = 4;
 
 /// An option, with the bug that needs it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,57 +98,33 @@ pub fn with_bug_of_option(case: Case) -> Case {
         bug_needs: Some(option),
         load: [option].into(),
         fault: Fault::None,
+        speed: Speed::Instant,
+        time_limit_ms: 3_000,
         uses_driver: option == Load::ValueSize && case.seed % 100 >= 50,
         ending: Ending::TimeLimit,
         ..case
     }
 }
 
+/// The store is the same with and without the option. In the second round, a driver gets the large values.
 pub fn each_option_detects_its_bug() -> Result<(), Failed> {
-    let mut cases: Vec<_> = (FIRST_BUG_SEED..)
+    let seeds = (FIRST_BUG_SEED..)
         .take(Load::ALL.len())
-        .map(Case::generate)
-        .collect();
-    // The same store without the option. Clients also reconnect after a timeout, which a busy machine can cause.
-    let controls = cases.iter().map(|case| Case {
-        load: [].into(),
-        ..case.clone()
-    });
-    cases.extend(controls.collect::<Vec<_>>());
-    for _ in 0..ATTEMPTS {
-        let mut outcomes = campaign::run(cases, Load::ALL.len(), |_| {})?;
-        campaign::check_verdicts(&outcomes)?;
-        outcomes.retain(|outcome| match outcome.case.load.is_empty() {
-            true => outcome.truth != Truth::Legal,
-            false => (outcome.truth, outcome.verdict) != (Truth::Violated, Verdict::Invalid),
-        });
-        cases = outcomes
-            .into_iter()
-            .map(|outcome| Case {
-                seed: outcome.case.seed + 50,
-                ..outcome.case
-            })
-            .collect();
-    }
-    match cases.first() {
-        Some(case) => Err(format!("the bug does not depend on {:?}: {case}", case.bug_needs).into()),
-        None => Ok(()),
-    }
-}
-
-pub fn a_driver_gets_large_values() -> Result<(), Failed> {
-    let is_padded = |case: &Case| case.bug_needs == Some(Load::ValueSize) && case.uses_driver;
-    for case in (1..)
-        .map(Case::generate)
-        .filter(is_padded)
-        .take(ATTEMPTS as usize)
-    {
-        let outcome = crate::run::run(case)?;
-        if (outcome.truth, outcome.verdict) == (Truth::Violated, Verdict::Invalid) {
-            return Ok(());
+        .chain([FIRST_BUG_SEED + 50]);
+    for case in seeds.map(Case::generate) {
+        let control = Case {
+            load: [].into(),
+            ..case.clone()
+        };
+        for (case, expected) in [
+            (case, (Truth::Violated, Verdict::Invalid)),
+            (control, (Truth::Legal, Verdict::Valid)),
+        ] {
+            let outcome = case.run(Mode::Simulated)?;
+            assert_eq!((outcome.truth, outcome.verdict), expected, "{case}");
         }
     }
-    Err("no loss of a large value was detected".into())
+    Ok(())
 }
 
 /// Moves the padded values of a request into files, so that the state machine and its witnesses have the history's integers.
@@ -164,10 +138,7 @@ pub fn store_values(text: &str, folder: &Path) -> String {
             .expect("the folder is writable");
         found[2].to_owned()
     };
-    match text.contains('_') {
-        true => PADDED.replace_all(text, store).into_owned(),
-        false => text.to_owned(),
-    }
+    PADDED.replace_all(text, store).into_owned()
 }
 
 /// Puts the stored values back into a result.

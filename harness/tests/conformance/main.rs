@@ -2,7 +2,7 @@
 //!
 //! A seed chooses the store's legal habits and at most one bug, a workload, a fault, a client and the way in which the run ends.
 //! A legal store must never be invalid, and a violation that the clients observed must never be valid. This program is also the
-//! store's nodes, its driver and its checker.
+//! store's nodes, its driver and its checker. `README.md` describes the stores.
 
 mod campaign;
 mod case;
@@ -13,18 +13,26 @@ mod driver;
 mod election;
 mod failover;
 mod files;
+mod folder;
 mod habit;
 mod known;
 mod load;
+mod login;
 mod node;
+mod os;
+mod outcome;
+mod programs;
 mod random;
 mod replica;
 mod request;
 mod responses;
 mod run;
+mod selection;
 mod services;
+mod simulation;
 #[path = "../../../checker/tests/suite/size.rs"]
 mod size;
+mod speed;
 mod state;
 mod sweep;
 mod truth;
@@ -35,29 +43,20 @@ use std::process::ExitCode;
 use libtest_mimic::{Arguments, Failed, Trial};
 use serde_json::json;
 
+use campaign::{Campaign, Cases};
 use case::{Bug, Case, Workload};
-use habit::{HABITS, Habit};
-use size::size;
+use folder::{Folder, Mode, RUNS};
+use habit::HABITS;
+use outcome::Scenario;
+use selection::Family;
+use speed::Speed;
 use truth::{History, Step, Witness};
 
-// The first argument of each role. The second is the seed.
-const NODE: &str = "as-node";
-const SAVING_NODE: &str = "as-saving-node";
-const SWEPT_NODE: &str = "as-swept-node";
-const REJECTING_NODE: &str = "as-rejecting-node";
-const SERVICE: &str = "as-service";
-const DRIVER: &str = "as-driver";
-const CHECKER: &str = "as-checker";
-const CRASH: &str = "as-failpoint";
+/// The seeds of the simulated campaigns in `cargo test`.
+const SIMULATED_SEEDS: std::ops::RangeInclusive<u64> = 1..=1_050;
 
-/// The number of cases in `cargo test`.
-const QUICK_CASES: usize = 12;
-
-/// Among them are a moving leader, a deposed leader and a hunt with a known failure. The rest are the first seeds.
-const QUICK_SEEDS: [u64; 3] = [26, 31, 35];
-
-/// Runs mostly wait, so there are more of them than cores.
-const DEFAULT_JOBS: u64 = 6;
+/// What only processes show: proxies between elected leaders, a hunt with a known failure, and a driver.
+const REAL_SEEDS: [u64; 3] = [31, 35, 32];
 
 fn main() -> io::Result<ExitCode> {
     // The check whether this machine can mount a disk starts this program as a supervisor.
@@ -65,146 +64,100 @@ fn main() -> io::Result<ExitCode> {
         return Ok(code);
     }
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    if let [role, seed, rest @ ..] = &arguments[..]
-        && let Ok(case) = seed.parse().map(Case::generate)
-    {
-        match (&**role, rest) {
-            (NODE, _) => return node::main(case, rest).map(|()| ExitCode::SUCCESS),
-            (SAVING_NODE, _) => {
-                let method = crashes::Case::generate(case.seed).method;
-                return crashes::server::main(method, rest).map(|()| ExitCode::SUCCESS);
-            }
-            (SWEPT_NODE, _) => return sweep::store::main(rest).map(|()| ExitCode::SUCCESS),
-            (REJECTING_NODE, _) => {
-                return responses::server::main(case.seed, rest).map(|()| ExitCode::SUCCESS);
-            }
-            (SERVICE, _) => return services::server::main(case.seed, rest).map(|()| ExitCode::SUCCESS),
-            (DRIVER, []) => return driver::main(&case).map(|()| ExitCode::SUCCESS),
-            (CHECKER, [history]) => return driver::check_rows(&case, history),
-            (CRASH, [address]) => return node::crash(address).map(|()| ExitCode::SUCCESS),
-            _ => {}
-        }
+    if let Some(result) = programs::run(&arguments, os::Stdio::of_this_process()) {
+        return result.map(ExitCode::from);
     }
     let mut options = Arguments::from_args();
     let trials = match std::env::var_os("CONFORMANCE_COUNT") {
         Some(_) => {
-            campaign_trials().map_err(|error| io::Error::other(error.message().unwrap_or_default()))?
+            selection::trials().map_err(|error| io::Error::other(error.message().unwrap_or_default()))?
         }
         None => {
             options.test_threads.get_or_insert(4);
-            quick_trials()
+            simulated_trials().into_iter().chain(real_trials()).collect()
         }
     };
     Ok(libtest_mimic::run(&options, trials).exit_code())
 }
 
-fn quick_trials() -> Vec<Trial> {
+/// These start no process.
+fn simulated_trials() -> Vec<Trial> {
+    let trial =
+        |name: &str, test: fn() -> Result<(), Failed>| Trial::test(format!("simulated::{name}"), test);
     let mut trials = vec![
-        Trial::test("a_slice_of_the_seeds_has_no_wrong_verdict", quick_slice),
-        Trial::test(
+        trial("a_seed_repeats_its_run", repeats_exactly),
+        trial(
             "each_load_option_detects_a_bug_that_needs_it",
             load::each_option_detects_its_bug,
         ),
+        trial("a_campaign_has_every_habit_bug_and_workload", covers_everything),
+        trial(
+            "a_witness_counts_only_if_the_clients_observed_it",
+            confirms_witnesses,
+        ),
+    ];
+    trials.push(Trial::test("simulated::no_verdict_is_wrong", || {
+        selection::check(&Family::simulated_cases(SIMULATED_SEEDS), Mode::Simulated)
+    }));
+    trials
+}
+
+fn real_trials() -> Vec<Trial> {
+    let mut trials = vec![
         Trial::test(
             "a_service_in_a_crash_loop_has_not_recovered",
             services::crash_loop,
         ),
         Trial::test("a_slow_setup_of_a_service_is_awaited", services::slow_setup),
-        Trial::test("a_driver_gets_large_values", load::a_driver_gets_large_values),
-        Trial::test("a_campaign_has_every_habit_bug_and_workload", covers_everything),
-        Trial::test(
-            "a_witness_counts_only_if_the_clients_observed_it",
-            confirms_witnesses,
-        ),
     ];
+    let stores = REAL_SEEDS.map(|seed| Family::Store.case(seed));
+    // Each protocol with and without a bug.
+    let dialects = (0..6).map(|seed| Family::Responses.case(seed));
+    trials.extend(stores.into_iter().chain(dialects).map(|case| {
+        let (name, cases): (_, Cases) = (case.to_string(), vec![case]);
+        // A busy machine makes results unknown, so this does not check their share.
+        Trial::test(name, move || {
+            Campaign::run(&cases, Mode::Processes)?.check_verdicts()
+        })
+    }));
     trials.extend(services::quick_seeds().map(services::trial));
-    trials.extend(sweep::quick_seeds().map(sweep::trial));
-    trials.extend((0..crashes::QUICK_SEEDS).map(crash_trial));
-    // It has parallel runs of its own, as the first trials do.
-    trials.push(Trial::test(
-        "no_dialect_of_rejections_gets_a_correct_store_accused",
-        || {
-            responses::campaign(
-                (0..size(6, responses::QUICK_SEEDS))
-                    .map(responses::Case::generate)
-                    .collect(),
-                DEFAULT_JOBS,
-                false,
-            )
-        },
-    ));
+    trials.extend(sweep::quick_seeds().map(|seed| sweep::Case::generate(seed).into_trial()));
+    trials.extend((0..crashes::QUICK_SEEDS).map(|seed| crashes::Case::generate(seed).into_trial()));
     trials
 }
 
-fn setting(name: &str, default: u64) -> Result<u64, Failed> {
-    let value = std::env::var(name).map_or(Ok(default), |text| text.parse());
-    value.map_err(|error| format!("{name}: {error}").into())
-}
-
-/// Each seed has a case of each store.
-fn campaign_trials() -> Result<Vec<Trial>, Failed> {
-    let first = setting("CONFORMANCE_FIRST_SEED", 1)?;
-    let seeds = first..first + setting("CONFORMANCE_COUNT", 0)?;
-    let pattern = regex::Regex::new(&std::env::var("CONFORMANCE_MATCH").unwrap_or_default())?;
-    let mut trials = Vec::from_iter(seeds.clone().map(crash_trial));
-    // There are few kinds of services.
-    trials.extend(seeds.clone().step_by(7).map(services::trial));
-    // It and the dialects have parts of their own in `.ci/long`.
-    if !pattern.as_str().is_empty() {
-        trials.extend(seeds.clone().map(sweep::trial));
+fn repeats_exactly() -> Result<(), Failed> {
+    let cases = (1..)
+        .step_by(13)
+        .map(Case::generate)
+        .filter(|case| !case.needs_processes());
+    for case in cases.take(20) {
+        let run = || {
+            let mut folder = Folder::new(Mode::Simulated, "repeated")?;
+            folder.run(&files::write(&case, &folder)?)?;
+            let names = ["history.jsonl", "observations.json"];
+            let stored = names.map(|name| folder.read(format!("{RUNS}/latest/{name}")));
+            io::Result::Ok(stored.map(|text| text.replace(&*folder.path().to_string_lossy(), "")))
+        };
+        let first = run()?;
+        assert!(
+            first.iter().all(|text| !text.is_empty()) && first == run()?,
+            "{case}"
+        );
     }
-    trials.retain(|trial| pattern.is_match(trial.name()));
-    let dialects = Vec::from_iter(
-        seeds
-            .clone()
-            .map(responses::Case::generate)
-            .filter(|case| !pattern.as_str().is_empty() && pattern.is_match(&case.to_string())),
-    );
-    if !dialects.is_empty() {
-        let jobs = setting("CONFORMANCE_JOBS", DEFAULT_JOBS)?.max(1);
-        trials.push(Trial::test("responses", move || {
-            responses::campaign(dialects, jobs, true)
-        }));
-    }
-    let cases = Vec::from_iter(
-        seeds
-            .map(Case::generate)
-            .filter(|case| pattern.is_match(&case.to_string())),
-    );
-    if !cases.is_empty() {
-        trials.push(Trial::test("campaign", || full_campaign(cases)));
-    }
-    if trials.is_empty() {
-        return Err("no case is selected".into());
-    }
-    Ok(trials)
-}
-
-fn crash_trial(seed: u64) -> Trial {
-    crashes::Case::generate(seed).into_trial()
-}
-
-fn full_campaign(cases: Vec<Case>) -> Result<(), Failed> {
-    let jobs = setting("CONFORMANCE_JOBS", DEFAULT_JOBS)?.max(1) as usize;
-    let outcomes = campaign::run(cases, jobs, campaign::print_outcome)?;
-    let shares = campaign::check_shares(&outcomes);
-    campaign::check_verdicts(&outcomes).and(shares)
-}
-
-/// A busy machine makes results unknown, so this does not check their share.
-fn quick_slice() -> Result<(), Failed> {
-    let cases = QUICK_SEEDS.into_iter().chain(1..).map(Case::generate);
-    let quick = cases.filter(|case| !case.has(Habit::VeryLateRedelivery));
-    campaign::check_verdicts(&campaign::run(quick.take(QUICK_CASES).collect(), 6, |_| {})?)
+    Ok(())
 }
 
 fn covers_everything() -> Result<(), Failed> {
-    let cases: Vec<_> = (1..=500).map(Case::generate).collect();
+    let cases: Vec<_> = SIMULATED_SEEDS.map(Case::generate).collect();
     for (habit, _) in HABITS.iter().chain(failover::HABITS) {
         assert!(cases.iter().any(|case| case.has(*habit)), "{habit:?}");
     }
     for bug in Bug::ALL {
         assert!(cases.iter().any(|case| case.is(*bug)), "{bug:?}");
+    }
+    for speed in Speed::ALL {
+        assert!(cases.iter().any(|case| case.speed == speed), "{speed:?}");
     }
     for option in load::Load::ALL {
         assert!(

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
+use perjury_runtime::Instant;
+use perjury_runtime::thread::{self, sleep};
 use serde_json::{Value, json};
 
 use crate::case::{Bug, Case};
@@ -16,7 +16,9 @@ use crate::election::{Election, Role};
 use crate::habit::Habit;
 use crate::known::Failures;
 use crate::load::{self, Load};
-use crate::replica::{Replica, random};
+use crate::login::Sessions;
+use crate::os::{self, Port, Stream, random};
+use crate::replica::Replica;
 use crate::request::{RESTART, Reply, Request};
 use crate::truth::{self, Record, Witness};
 
@@ -61,6 +63,11 @@ pub fn main(case: Case, arguments: &[String]) -> io::Result<()> {
     let marker = Path::new(data).join("listened");
     let is_restarted = marker.exists();
     if is_restarted {
+        Sessions {
+            case: &case,
+            shared: shared.as_ref(),
+        }
+        .on_restart()?;
         replica.execute(Request {
             f: RESTART.to_owned(),
             ..Request::default()
@@ -82,13 +89,13 @@ pub fn main(case: Case, arguments: &[String]) -> io::Result<()> {
     if case.has(Habit::SlowStart) {
         sleep(START_DELAY);
     }
-    let listener = TcpListener::bind(listen)?;
+    let listener = Port::bind(listen)?;
     std::fs::write(marker, "")?;
     let moved = Path::new(shared).join("moved");
     if is_restarted && case.has(Habit::LeaderMoves) {
         std::fs::write(&moved, "")?;
     }
-    let node = &Node {
+    let node = Arc::new(Node {
         election: case
             .has(Habit::Elections)
             .then(|| Election::new(&case, index, folder)),
@@ -103,46 +110,52 @@ pub fn main(case: Case, arguments: &[String]) -> io::Result<()> {
         is_restarted,
         modes: Mutex::default(),
         replica: Mutex::new(replica),
-    };
-    std::thread::scope(|scope| {
-        if let Some(election) = &node.election {
-            for (peer, address) in (1..).zip(&node.peers).filter(|(peer, _)| *peer != index) {
-                scope.spawn(move || election.watch(peer, address));
-            }
-        }
-        for stream in listener.incoming().flatten() {
-            scope.spawn(move || {
-                let mut reader = BufReader::new(&stream);
-                let mut operations = 0;
-                while node.serve(&mut reader, &mut operations).is_some() {}
-                node.has_closed_session
-                    .fetch_or(operations > 0, Ordering::Relaxed);
-            });
-        }
     });
-    Ok(())
+    for peer in (1..=node.peers.len()).filter(|peer| *peer != index && node.election.is_some()) {
+        let node = Arc::clone(&node);
+        thread::spawn(move || {
+            node.election
+                .iter()
+                .for_each(|it| it.watch(peer, &node.peers[peer - 1]))
+        });
+    }
+    listener.serve(move |stream| {
+        let (mut reader, mut operations) = (BufReader::new(&stream), 0);
+        while node.serve(&mut reader, &mut operations).is_some() {}
+        node.has_closed_session
+            .fetch_or(operations > 0, Ordering::Relaxed);
+    })
 }
 
-/// The path and the body of the next request.
-pub fn read_request(reader: &mut impl BufRead) -> Option<(String, String)> {
+/// The parts of an HTTP request that the stores use.
+pub struct Message {
+    pub path: String,
+    pub body: String,
+    pub authorization: String,
+}
+
+pub fn read_request(reader: &mut impl BufRead) -> Option<Message> {
     let mut lines = reader.by_ref().lines();
     let path = lines.next()?.ok()?.split(' ').nth(1)?.to_owned();
-    let mut length = 0;
-    loop {
-        let line = lines.next()?.ok()?.to_lowercase();
-        if line.is_empty() {
-            break;
-        }
-        if let Some(value) = line.strip_prefix("content-length:") {
-            length = value.trim().parse().ok()?;
+    let (mut length, mut authorization) = (0, String::new());
+    while let Some((name, value)) = lines.next()?.ok()?.split_once(": ") {
+        if name.eq_ignore_ascii_case("content-length") {
+            length = value.parse().ok()?;
+        } else if name.eq_ignore_ascii_case("authorization") {
+            value.clone_into(&mut authorization);
         }
     }
     let mut body = vec![0; length];
     reader.read_exact(&mut body).ok()?;
-    Some((path, String::from_utf8(body).ok()?))
+    let body = String::from_utf8(body).ok()?;
+    Some(Message {
+        path,
+        body,
+        authorization,
+    })
 }
 
-/// Parses `/F/KEY/ARGUMENT…`. The steps of a transaction are in the body.
+/// Parses `/F/KEY/ARGUMENT…`. An argument that is a list or a table is in the body.
 fn parse_request(path: &str, body: &str) -> Request {
     let mut parts = path.split('/').skip(1);
     let mut text = || parts.next().unwrap_or_default().to_owned();
@@ -157,6 +170,7 @@ fn parse_request(path: &str, body: &str) -> Request {
                 .map(|step| json!([step[0], step[1], step[2]]))
                 .collect()
         }
+        _ if !body.is_empty() => serde_json::from_str(body).unwrap_or_default(),
         _ => value(),
     };
     Request {
@@ -181,8 +195,12 @@ fn error(status: u16, message: &str) -> (u16, Value) {
 
 impl Node {
     /// Handles one request. Returns `None` to close the connection.
-    fn serve(&self, reader: &mut BufReader<&TcpStream>, operations: &mut u64) -> Option<()> {
-        let (path, body) = read_request(reader)?;
+    fn serve(&self, reader: &mut BufReader<&Stream>, operations: &mut u64) -> Option<()> {
+        let Message {
+            path,
+            body,
+            authorization,
+        } = read_request(reader)?;
         let mut stream = *reader.get_ref();
         if let Some(election) = self.election.as_ref().filter(|_| path == "/heartbeat") {
             return stream.write_all(&election.term().to_be_bytes()).ok();
@@ -190,11 +208,19 @@ impl Node {
         let request = self.receive(&path, &body, *operations == 0);
         let is_operation = !matches!(
             &*request.f,
-            "health" | "enter" | "leave" | "fail" | "crash" | "state" | "integrity" | "leader"
+            "health" | "enter" | "leave" | "fail" | "crash" | "state" | "integrity" | "leader" | "login"
         );
         *operations += u64::from(is_operation && !request.is_probe());
         let (status, body) = match is_operation {
-            true => self.operate_or_wait(&request, stream)?,
+            true if !self.sessions().allow(&request, &authorization) => error(
+                if self.case.has(Habit::DenialIs400) {
+                    400
+                } else {
+                    401
+                },
+                "unknown session",
+            ),
+            true => self.case.speed.serve(|| self.operate_or_wait(&request, stream))?,
             false => self.administer(&request),
         };
         let body = if status == 204 {
@@ -206,7 +232,6 @@ impl Node {
         if status == 307 {
             head += &format!("location: http://{}{path}\r\n", self.peers[self.leader() - 1]);
         }
-        stream.set_nodelay(true).ok()?;
         let (first, rest) = body.split_at(body.len() / 2);
         let is_cut_off = is_operation && self.sometimes(Habit::CutOffResponses);
         if is_operation && !is_cut_off && self.case.has(Habit::UnframedResponses) {
@@ -225,7 +250,7 @@ impl Node {
             .filter(|()| !is_cut_off)
     }
 
-    /// Parses a request with what the load options add: padding, `?index`, and `?commit=PAUSE` or `?abort=PAUSE`.
+    /// Parses a request with what the load options add: padding, `?index`, `?id=UUID`, `?commit=PAUSE` or `?abort=PAUSE`.
     fn receive(&self, path: &str, body: &str, is_new_session: bool) -> Request {
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
         let pause_ms = query
@@ -233,8 +258,12 @@ impl Node {
             .and_then(|(_, ms)| ms.parse().ok())
             .unwrap_or(0);
         sleep(Duration::from_millis(pause_ms));
-        let stored = |text| load::store_values(text, &self.shared);
+        let stored = |text: &str| match self.case.uses(Load::ValueSize) {
+            true => load::store_values(text, &self.shared),
+            false => text.to_owned(),
+        };
         let mut request = parse_request(&stored(path), &stored(body));
+        request.id = query.strip_prefix("id=").map(str::to_owned);
         request.aborts = query.starts_with("abort");
         request.avoids_bug = self.case.bug_needs.is_some_and(|option| match option {
             Load::ValueSize => path.len() < LARGE_REQUEST_BYTES,
@@ -247,6 +276,13 @@ impl Node {
             Load::EquivalentRequests => query != "index",
         });
         request
+    }
+
+    fn sessions(&self) -> Sessions<'_> {
+        Sessions {
+            case: &self.case,
+            shared: &self.shared,
+        }
     }
 
     fn leader(&self) -> usize {
@@ -287,6 +323,7 @@ impl Node {
             }
             "integrity" if !is_behind => return (200, json!({"intact": !has_bug(Bug::SilentCorruption)})),
             "leader" => return (200, json!({"leads": self.role() == Role::Leader})),
+            "login" => return (200, json!({"token": self.sessions().new_token()})),
             "health" => {
                 let is_broken = self.is_restarted && self.case.bug.is_some_and(Bug::breaks_one_node);
                 !is_broken && !self.is_starting()
@@ -299,7 +336,7 @@ impl Node {
                 modes.remove(&request.key);
                 true
             }
-            "crash" => std::process::exit(1),
+            "crash" => os::exit(1),
             _ => false,
         };
         if succeeds {
@@ -310,7 +347,7 @@ impl Node {
     }
 
     /// Returns `None` if the client gives up first.
-    fn operate_or_wait(&self, request: &Request, stream: &TcpStream) -> Option<(u16, Value)> {
+    fn operate_or_wait(&self, request: &Request, stream: &Stream) -> Option<(u16, Value)> {
         let hangs = self.is_restarted && self.case.is(Bug::HungFollower);
         let blocks = request.f == "dequeue" && !request.is_probe() && self.case.has(Habit::BlockingDequeues);
         loop {
@@ -320,12 +357,7 @@ impl Node {
                     return Some((status, body));
                 }
             }
-            stream.set_read_timeout(Some(POLL_INTERVAL)).ok()?;
-            stream
-                .peek(&mut [0])
-                .err()
-                .filter(|error| error.kind() == io::ErrorKind::WouldBlock)?;
-            stream.set_read_timeout(None).ok()?;
+            stream.stays_quiet(POLL_INTERVAL).then_some(())?;
         }
     }
 
@@ -401,6 +433,8 @@ impl Node {
             Some(error(200, "no leader"))
         } else if self.sometimes(Habit::FailureBodies) {
             Some((200, json!({"failure": "no quorum"})))
+        } else if self.sometimes(Habit::UndeclaredRejections) {
+            Some((200, json!({"success": false, "message": "no quorum"})))
         } else {
             None
         };
@@ -420,10 +454,14 @@ impl Node {
         let has = |habit| self.case.has(habit);
         let reads_key = matches!(f, "read" | "members" | "scan");
         let mut result = match reply {
-            Reply::Crash => std::process::exit(101),
+            Reply::Crash => os::exit(101),
             Reply::Rejected => return error(421, "try again"),
+            Reply::NoSlot => return error(if has(Habit::FixedKeys) { 400 } else { 507 }, "no slot"),
+            Reply::Corrupt => return error(500, "checksum mismatch"),
             Reply::Compacted => return error(410, "compacted"),
-            Reply::PreconditionFailed if f == "release" || self.case.uses_driver => {
+            Reply::PreconditionFailed
+                if f == "release" || self.case.uses_driver || self.case.workload.has_model() =>
+            {
                 return error(412, "precondition failed");
             }
             Reply::PreconditionFailed => false.into(),
@@ -438,7 +476,7 @@ impl Node {
                     .as_array()
                     .into_iter()
                     .flatten()
-                    .filter(|step| step[0] == "r");
+                    .filter(|step| step[0] == "r" || step[0] == "scan");
                 match &reads.map(|step| step[2].clone()).collect::<Vec<_>>()[..] {
                     [only] => only.clone(),
                     several => several.into(),
@@ -454,6 +492,7 @@ impl Node {
         }
         match has(Habit::BareBodies) {
             true => (200, result),
+            false if has(Habit::UndeclaredRejections) => (200, json!({"success": true, "value": result})),
             false => (200, json!({ "value": result })),
         }
     }
@@ -461,7 +500,7 @@ impl Node {
 
 /// Crashes the node at an address, and returns when its process has closed the connection.
 pub fn crash(address: &str) -> io::Result<()> {
-    let mut stream = TcpStream::connect(address)?;
+    let mut stream = &Stream::connect(address)?;
     stream.write_all(b"POST /crash HTTP/1.1\r\n\r\n")?;
     // A reset is as good as an orderly close.
     let _ = stream.read_to_end(&mut Vec::new());

@@ -12,6 +12,8 @@ pub enum Stream {
     Sweep,
     Responses,
     Rejections,
+    Simulation,
+    Speed,
 }
 
 pub struct Random(ChaCha8Rng);

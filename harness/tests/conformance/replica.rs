@@ -1,22 +1,15 @@
 //! Replicates the state machine through one locked file of commands, which is linearizable however the nodes die.
 
 use std::fs::{File, OpenOptions};
-use std::hash::{BuildHasher, RandomState};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use nix::fcntl::{Flock, FlockArg};
-use nix::time::{ClockId, clock_gettime};
 
 use crate::case::Case;
 use crate::request::{Command, Reply, Request};
 use crate::state::State;
-use crate::truth;
-
-pub fn random() -> u64 {
-    RandomState::new().hash_one(())
-}
+use crate::{os, truth};
 
 pub struct Replica {
     node: usize,
@@ -56,8 +49,8 @@ impl Replica {
         let command = Command {
             request,
             node: self.node,
-            at_ms: Duration::from(clock_gettime(ClockId::CLOCK_MONOTONIC)?).as_millis() as u64,
-            random: random(),
+            at_ms: os::uptime().as_millis() as u64,
+            random: os::random(),
         };
         // The journal comes first, so that no kill leaves a bug's effect unrecorded.
         let (reply, records) = self.state.apply(&command);

@@ -15,6 +15,8 @@ pub struct Request {
     pub key: String,
     pub argument: Value,
     pub aborts: bool,
+    /// The same in all attempts of an idempotent operation.
+    pub id: Option<String>,
     /// The bug needs a load option that did not affect this request.
     pub avoids_bug: bool,
     /// A deposed leader reads the data as it was this long ago.
@@ -30,6 +32,7 @@ pub struct Command {
     pub random: u64,
 }
 
+#[derive(Clone, PartialEq)]
 pub enum Reply {
     Ok(Value),
     /// The key does not exist, or there is no message.
@@ -38,17 +41,31 @@ pub enum Reply {
     /// The request had no effect.
     Rejected,
     Compacted,
+    /// There is no room for the key.
+    NoSlot,
+    /// A lasting server error.
+    Corrupt,
     Crash,
 }
 
 impl Request {
     pub fn is_read(&self) -> bool {
-        matches!(&*self.f, "read" | "members" | "scan" | "poll" | "watch")
+        matches!(
+            &*self.f,
+            "read" | "members" | "scan" | "poll" | "watch" | "list" | "stock"
+        )
     }
 
     /// Probes are not in the history, so bugs leave them alone.
     pub fn is_probe(&self) -> bool {
-        self.key.contains("probe") || self.argument.to_string().contains("probe")
+        fn mentions_probe(value: &Value) -> bool {
+            match value {
+                Value::Array(elements) => elements.iter().any(mentions_probe),
+                Value::Object(fields) => fields.values().any(mentions_probe),
+                other => other.as_str().is_some_and(|text| text.contains("probe")),
+            }
+        }
+        self.key.contains("probe") || mentions_probe(&self.argument)
     }
 
     /// Matches this very operation, with any outcome.

@@ -23,7 +23,7 @@ const LATE_DEQUEUE_NS: u64 = 2_500_000_000;
 pub struct Step {
     pub f: String,
     pub key: String,
-    /// Identifies one operation: the first with this argument.
+    /// Identifies one operation, except for scans: the first with this argument.
     pub argument: Option<Value>,
     /// `ok`, `fail` or `info`; by default any.
     pub outcome: Option<String>,
@@ -40,6 +40,14 @@ pub enum Witness {
     All(Vec<Step>),
     /// This enqueue was dropped, and no indeterminate dequeue can have taken its message.
     DroppedMessage(Box<Step>),
+    /// A read did not find this key after it was written, and no delete explains that.
+    MissingKey {
+        key: String,
+        write: Box<Step>,
+        read: Box<Step>,
+    },
+    /// Some response was wrong. It counts if the clients got all responses.
+    AnyResponse,
     /// A node will never be usable again, which needs no operation to show.
     BrokenNode,
     /// A node has logged a line that the file forbids.
@@ -115,6 +123,22 @@ pub struct Operation {
     completed_ns: u64,
 }
 
+impl Operation {
+    /// Whether it may have deleted a key between a write and a read. A transaction counts if it deletes near the key.
+    fn may_delete(&self, key: &str, write: &Operation, read: &Operation) -> bool {
+        let (steps, group) = (self.argument.to_string(), &key[..key.len() - 1]);
+        let deletes = match &*self.f {
+            "delete" => self.key == key,
+            "delete_range" => self.key == group,
+            _ => steps.contains("delete") && steps.contains(group),
+        };
+        deletes
+            && self.outcome != "fail"
+            && self.invoked_ns <= read.completed_ns
+            && (self.outcome != "ok" || self.completed_ns >= write.invoked_ns)
+    }
+}
+
 pub struct History {
     /// In the order of their invocations.
     pub operations: Vec<Operation>,
@@ -185,7 +209,11 @@ impl History {
                     .as_ref()
                     .is_none_or(|argument| *argument == it.argument)
             })
-            .take(if step.argument.is_some() { 1 } else { usize::MAX })
+            .take(if step.argument.is_some() && step.f != "scan" {
+                1
+            } else {
+                usize::MAX
+            })
             .filter(|it| step.outcome.as_ref().is_none_or(|outcome| *outcome == it.outcome))
             .filter(|it| it.invoked_ns > after_ns && is_equal(&step.result, &it.result))
             .collect();
@@ -208,6 +236,11 @@ impl History {
                 let after_ns = ends.max().map_or(0, |end| end.saturating_add(LATE_DEQUEUE_NS));
                 self.find(enqueue, after_ns).is_some()
             }
+            Witness::MissingKey { key, write, read } => self.find(write, 0).is_some_and(|write| {
+                self.find(read, write.completed_ns)
+                    .is_some_and(|read| !self.operations.iter().any(|it| it.may_delete(key, write, read)))
+            }),
+            Witness::AnyResponse => self.operations.iter().all(|it| it.outcome != "info"),
             Witness::BrokenNode | Witness::LogLine => true,
         }
     }

@@ -11,7 +11,7 @@ fn root() -> PathBuf {
 }
 
 /// Each crate's folder, and the other crates that it may depend on.
-const ALLOWED_DEPENDENCIES: [(&str, &str); 23] = [
+const ALLOWED_DEPENDENCIES: [(&str, &str); 24] = [
     ("checker", ""),
     ("nemesis", ""),
     ("nemesis/disk", ""),
@@ -20,20 +20,24 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 23] = [
     ("workloads", "checker"),
     ("verdict", "checker nemesis workloads"),
     ("harness/runner", "checker nemesis verdict workloads"),
+    ("harness/runtime", ""),
     ("results", "checker nemesis verdict workloads"),
     (
         "harness/engine",
-        "checker disk model nemesis results runner verdict workloads",
+        "checker disk model nemesis results runner runtime verdict workloads",
     ),
     ("workloads/model", "checker workloads"),
     (
         "harness/system-file",
         "checker model nemesis runner verdict workloads",
     ),
-    ("harness/clients", "checker runner system-file verdict workloads"),
+    (
+        "harness/clients",
+        "checker runner runtime system-file verdict workloads",
+    ),
     (
         "harness/external",
-        "checker clients disk engine inject model nemesis relay results runner system-file verdict workloads",
+        "checker clients disk engine inject model nemesis relay results runner runtime system-file verdict workloads",
     ),
     (
         "harness/maelstrom",

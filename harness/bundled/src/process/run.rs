@@ -41,7 +41,7 @@ impl ProcessEnvironment {
             seen: BTreeMap::new(),
         };
         let begin = event_loop::run(&mut cluster, step, listener);
-        cluster.environment.stop_since(begin)
+        cluster.environment.stop_since(begin.into())
     }
 }
 

@@ -1,10 +1,11 @@
 //! Sends the requests that a system file defines for an operation. [`super::meaning`] interprets each response.
 
 use std::borrow::Cow;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use minijinja::value::Serde;
 use minijinja::{Value, context};
+use perjury_runtime::{Instant, wall_clock};
 use perjury_verdict::requests::Contact;
 use perjury_workloads::kafka::{COMPACTED, WATCH};
 use perjury_workloads::scan::{DELETE_RANGE, SCAN};
@@ -55,7 +56,7 @@ struct Transcript {
 impl TemplateClient<'_> {
     /// Performs an operation.
     pub fn carry_out(&self, request: &Request, connection: &mut dyn Connection) -> Response {
-        let (mut log, began) = (Transcript::default(), SystemTime::now());
+        let (mut log, began) = (Transcript::default(), wall_clock());
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
         let operation = self.system_file.clients.operations.get(&request.f);
         let variant = operation.map(|first| first.variants().nth(request.delivery.variant).unwrap_or(first));
@@ -99,7 +100,7 @@ impl TemplateClient<'_> {
             raws: vec![RawExchange { sent, got }],
             details: None,
         };
-        self.respond(request, outcome, log, contact, SystemTime::now())
+        self.respond(request, outcome, log, contact, wall_clock())
     }
 
     fn respond(

@@ -57,7 +57,7 @@ impl Site {
         if finished.failures.is_empty() {
             self.harmless_lines.extend(cluster.survived_address_warnings());
         }
-        let (outside, began, start_ns) = (cluster.outside_state(), cluster.began, cluster.start_ns());
+        let (outside, began, start_ns) = (cluster.outside_state(), cluster.began.into(), cluster.start_ns());
         self.net = Some(cluster.into_net());
         let mut outside = outside?;
         outside.problems.extend(

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::io::{self, BufRead, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::process::ExitCode;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::routes::{Route, Routes};
@@ -16,6 +16,7 @@ use perjury_clients::message::{Request, Response, SETUP};
 use perjury_clients::protocol::secrets::Secrets;
 use perjury_clients::protocol::{self, Connection, Destination, Exchange, Responder, Settings};
 use perjury_clients::statements::Statements;
+use perjury_runtime::{mpsc, thread};
 use perjury_system_file::SystemFile;
 use perjury_system_file::syntax::{ACCEPTS, ASK, READ_ALL, absolute_url};
 use perjury_workloads::table;
@@ -23,19 +24,51 @@ use perjury_workloads::table;
 /// How long a server may take to greet a connection that only tested its port.
 const GREETING_LIMIT: Duration = Duration::from_secs(10);
 
+/// How the driver reaches the nodes.
+#[derive(Clone, Copy, Debug)]
+pub struct Transport {
+    /// Finds the constructor of a scheme's connections.
+    pub protocol: fn(&str) -> Result<protocol::Open, String>,
+    /// Checks within a time whether an address accepts connections.
+    pub accepts: fn(SocketAddr, Duration) -> Result<(), String>,
+}
+
+const SOCKETS: Transport = Transport {
+    protocol: |scheme| Ok(protocol::Protocol::find(scheme)?.open),
+    accepts: |address, limit| {
+        let stream = TcpStream::connect_timeout(&address, limit).map_err(|error| error.to_string())?;
+        protocol::tcp::close(stream, GREETING_LIMIT);
+        Ok(())
+    },
+};
+
+/// Writes a line of the driver's output, on any thread.
+pub type WriteLine = Arc<dyn Fn(String) + Send + Sync>;
+
 /// State that all clients share.
 struct DriverState {
     system_file: SystemFile,
     layout: Layout,
     routes: Routes,
     settings: Settings,
+    transport: Transport,
     protocol: protocol::Open,
+    http: protocol::Open,
     statements: Statements,
 }
 
 /// Runs the driver until its input ends.
 pub fn main() -> ExitCode {
-    match run() {
+    let write = Arc::new(|line: String| {
+        let mut out = io::stdout().lock();
+        // If the control node has closed this pipe, the driver's input ends too.
+        let _ = out.write_all((line + "\n").as_bytes()).and_then(|()| out.flush());
+    });
+    match serve(
+        &mut io::stdin().lock().lines().map_while(Result::ok),
+        write,
+        SOCKETS,
+    ) {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
             let _ = writeln!(std::io::stderr(), "{why}");
@@ -44,47 +77,53 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn run() -> Result<(), String> {
-    let mut lines = io::stdin().lock().lines();
-    let mut line = || match lines.next() {
-        Some(Ok(line)) => Some(line),
-        _ => None,
-    };
-    let Some(first) = line() else { return Ok(()) };
+/// Responds to these lines.
+///
+/// # Errors
+/// If one is invalid.
+pub fn serve(
+    lines: &mut dyn Iterator<Item = String>,
+    write: WriteLine,
+    transport: Transport,
+) -> Result<(), String> {
+    let Some(first) = lines.next() else { return Ok(()) };
     let hello: Hello = serde_json::from_str(&first).map_err(|error| error.to_string())?;
     let mut config = hello
         .system_file
         .ok_or("the built-in driver needs a system file; only perjury itself can start it")?;
-    let mut shared = Arc::new(prepare(&config)?);
-    write_message(&Welcome {
-        hello: 1,
-        ops: shared
-            .system_file
-            .clients
-            .operations
-            .keys()
-            .cloned()
-            .chain(
-                shared
-                    .system_file
-                    .sends_statements()
-                    .then(|| table::NAME.to_owned()),
-            )
-            .collect(),
-    });
+    let mut shared = Arc::new(prepare(&config, transport)?);
+    write_message(
+        &write,
+        &Welcome {
+            hello: 1,
+            ops: shared
+                .system_file
+                .clients
+                .operations
+                .keys()
+                .cloned()
+                .chain(
+                    shared
+                        .system_file
+                        .sends_statements()
+                        .then(|| table::NAME.to_owned()),
+                )
+                .collect(),
+        },
+    );
     let forms = Arc::new(Forms::default());
     let mut clients: HashMap<usize, mpsc::Sender<(Arc<DriverState>, Request)>> = HashMap::new();
-    while let Some(line) = line() {
+    for line in lines {
         let request: Request = serde_json::from_str(&line).map_err(|error| format!("{line}: {error}"))?;
         if request.setup.len() >= config.layout.from_setup.len() && request.setup != config.layout.from_setup
         {
             config.layout.from_setup.clone_from(&request.setup);
-            shared = Arc::new(prepare(&config)?);
+            shared = Arc::new(prepare(&config, transport)?);
         }
         let client = clients.entry(request.client).or_insert_with(|| {
             let (orders, inbox) = mpsc::channel();
-            let forms = Arc::clone(&forms);
-            std::thread::spawn(move || serve_client(&inbox, &forms));
+            let (forms, write) = (Arc::clone(&forms), Arc::clone(&write));
+            thread::spawn(move || serve_client(inbox, &forms, &write));
             orders
         });
         // The client's thread runs until its sender is dropped.
@@ -93,7 +132,7 @@ fn run() -> Result<(), String> {
     Ok(())
 }
 
-fn prepare(config: &DriverConfig) -> Result<DriverState, String> {
+fn prepare(config: &DriverConfig, transport: Transport) -> Result<DriverState, String> {
     let system_file = SystemFile::parse_cluster(&config.file, &config.folder, &config.text, &config.settings)
         .map_err(|problems| problems.to_string())?;
     let clients = &system_file.clients;
@@ -129,7 +168,9 @@ fn prepare(config: &DriverConfig) -> Result<DriverState, String> {
     }
     let routes = Routes::new(&system_file, &config.layout)?;
     Ok(DriverState {
-        protocol: protocol::Protocol::find(&routes.scheme)?.open,
+        transport,
+        protocol: (transport.protocol)(&routes.scheme)?,
+        http: (transport.protocol)("http")?,
         statements: Statements::default(),
         system_file,
         layout: config.layout.clone(),
@@ -138,18 +179,14 @@ fn prepare(config: &DriverConfig) -> Result<DriverState, String> {
     })
 }
 
-fn write_message(message: &impl serde::Serialize) {
-    let Ok(mut line) = serde_json::to_string(message) else {
-        return;
-    };
-    line.push('\n');
-    let mut out = io::stdout().lock();
-    // If the control node has closed this pipe, the driver's input ends too.
-    let _ = out.write_all(line.as_bytes()).and_then(|()| out.flush());
+fn write_message(write: &WriteLine, message: &impl serde::Serialize) {
+    if let Ok(line) = serde_json::to_string(message) {
+        write(line);
+    }
 }
 
 /// Performs one client's operations in order.
-fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>, forms: &Forms) {
+fn serve_client(inbox: mpsc::Receiver<(Arc<DriverState>, Request)>, forms: &Forms, write: &WriteLine) {
     let mut connection: Option<Box<dyn Connection>> = None;
     let mut http: Option<Box<dyn Connection>> = None;
     for (shared, request) in inbox {
@@ -157,8 +194,8 @@ fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>, forms: &For
             connection = None;
         }
         let mut response = match &*request.f {
-            ACCEPTS => is_listening(&request),
-            ASK => with_connection(&mut http, protocol::http::open, &shared.settings, |http| {
+            ACCEPTS => is_listening(&request, shared.transport),
+            ASK => with_connection(&mut http, shared.http, &shared.settings, |http| {
                 let address = protocol::address_of(&request.node);
                 let node = shared
                     .layout
@@ -221,7 +258,7 @@ fn serve_client(inbox: &mpsc::Receiver<(Arc<DriverState>, Request)>, forms: &For
             }),
         };
         response.id = request.id;
-        write_message(&response);
+        write_message(write, &response);
     }
 }
 
@@ -273,28 +310,24 @@ fn read_all(
 }
 
 /// Checks whether an address accepts connections.
-fn is_listening(request: &Request) -> Response {
+fn is_listening(request: &Request, transport: Transport) -> Response {
     let limit = Duration::from_millis(request.timeout_ms.max(1));
     let connected = request
         .key
         .parse::<SocketAddr>()
         .map_err(|error| error.to_string())
         .and_then(|address| {
-            let connect =
-                |address| TcpStream::connect_timeout(&address, limit).map_err(|error| error.to_string());
+            let connect = |address| (transport.accepts)(address, limit);
             connect(address).or_else(|why| match address.ip() == Ipv4Addr::LOCALHOST {
                 true => connect((Ipv6Addr::LOCALHOST, address.port()).into()),
                 false => Err(why),
             })
         });
     match connected {
-        Ok(stream) => {
-            protocol::tcp::close(stream, GREETING_LIMIT);
-            Response {
-                ok: true,
-                ..Response::default()
-            }
-        }
+        Ok(()) => Response {
+            ok: true,
+            ..Response::default()
+        },
         Err(why) => not_sent(why),
     }
 }

@@ -8,7 +8,6 @@ mod routes;
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
-use std::sync::mpsc;
 use std::time::Duration;
 
 pub use hello::{DriverConfig, Hello, Welcome};
@@ -18,6 +17,9 @@ use perjury_clients::message::{Request, Response};
 
 use perjury_engine::StartError;
 use perjury_inject::net::{CLIENTS, Net};
+use perjury_runtime::{mpsc, thread};
+
+use crate::simulation;
 
 /// How long a driver may take to respond to the hello message.
 const WELCOME_LIMIT: Duration = Duration::from_secs(20);
@@ -25,7 +27,8 @@ const WELCOME_LIMIT: Duration = Duration::from_secs(20);
 /// A running driver. Dropping it stops the process.
 #[derive(Debug)]
 pub struct Driver {
-    process: Child,
+    /// `None` in a simulation.
+    process: Option<Child>,
     /// The lines for its standard input. A thread writes them, so that a driver that stops reading blocks nothing else.
     input: mpsc::Sender<String>,
     /// The operations that it supports.
@@ -63,23 +66,18 @@ impl Driver {
     /// If it cannot be started, or does not respond to the hello message.
     pub fn start(
         net: &mut dyn Net,
-        mut command: Command,
+        command: Command,
         hello: &Hello,
         hear: impl Fn(DriverOutput) + Send + 'static,
     ) -> Result<Self, StartError> {
-        command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let program = command.get_program().to_string_lossy().into_owned();
-        let mut process = net
-            .spawn(CLIENTS, command)
-            .map_err(|error| StartError::new(format!("{program}: {error}")))?;
-        let output = process.stdout.take();
+        let (input, lines) = mpsc::channel();
+        let (process, output) = launch(net, command, lines)?;
         let (welcomed, welcome) = mpsc::channel();
         let listen = move || {
-            let lines = output.map(BufReader::new).into_iter().flat_map(BufRead::lines);
             // The Antithesis SDK for Python prints this when it is imported.
             let is_banner =
                 |line: &String| line.is_empty() || line.starts_with("Assertion output will be sent to: ");
-            let mut lines = lines.filter(|line| !line.as_ref().is_ok_and(is_banner));
+            let mut lines = output.filter(|line| !line.as_ref().is_ok_and(is_banner));
             let first = lines.next().and_then(Result::ok);
             let first = first.map(|line| (serde_json::from_str::<Welcome>(&line).ok(), line));
             if welcomed.send(first).is_err() {
@@ -100,11 +98,7 @@ impl Driver {
                 "it exited or closed its standard output".to_owned(),
             ));
         };
-        std::thread::spawn(listen);
-        let (input, lines) = mpsc::channel::<String>();
-        if let Some(mut stdin) = process.stdin.take() {
-            std::thread::spawn(move || lines.iter().try_for_each(|line| stdin.write_all(line.as_bytes())));
-        }
+        thread::spawn(listen);
         let mut driver = Driver {
             input,
             process,
@@ -133,8 +127,8 @@ impl Driver {
     }
 
     /// Its process id, which is also the id of its process group.
-    pub fn id(&self) -> u32 {
-        self.process.id()
+    pub fn id(&self) -> Option<u32> {
+        self.process.as_ref().map(Child::id)
     }
 
     /// Queues a request.
@@ -156,7 +150,37 @@ impl Driver {
 
 impl Drop for Driver {
     fn drop(&mut self) {
-        let _ = killpg(Pid::from_raw(self.process.id().cast_signed()), Signal::SIGKILL);
-        let _ = self.process.wait();
+        if let Some(process) = &mut self.process {
+            let _ = killpg(Pid::from_raw(process.id().cast_signed()), Signal::SIGKILL);
+            let _ = process.wait();
+        }
     }
+}
+
+type OutputLines = Box<dyn Iterator<Item = io::Result<String>> + Send>;
+
+/// Starts a driver's process, and a thread that writes its input.
+fn launch(
+    net: &mut dyn Net,
+    mut command: Command,
+    mut input: mpsc::Receiver<String>,
+) -> Result<(Option<Child>, OutputLines), StartError> {
+    if let Some(machine) = simulation::machine() {
+        let (output, lines) = mpsc::channel();
+        machine.start_driver(&command, input, output);
+        return Ok((None, Box::new(lines.map(Ok))));
+    }
+    command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let program = command.get_program().to_string_lossy().into_owned();
+    let mut process = net
+        .spawn(CLIENTS, command)
+        .map_err(|error| StartError::new(format!("{program}: {error}")))?;
+    if let Some(mut stdin) = process.stdin.take() {
+        thread::spawn(move || input.try_for_each(|line| stdin.write_all(line.as_bytes())));
+    }
+    let output = process.stdout.take().map(BufReader::new);
+    Ok((
+        Some(process),
+        Box::new(output.into_iter().flat_map(BufRead::lines)),
+    ))
 }

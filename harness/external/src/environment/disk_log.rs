@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use perjury_inject::host::disk_users::DiskUse;
 use perjury_inject::host::failpoints::Action;
 use perjury_inject::host::supervisor::{CommandConflict, Report, SupervisorCommand};
 use perjury_runner::{HarnessError, HarnessErrorKind, Input};
+use perjury_runtime::mpsc::Sender;
 use perjury_verdict::{DiskConflict, DiskConflictKind};
 
 use super::LoopEvent;

@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::mpsc::Sender;
 
 use perjury_checker::words::sanitize;
 use perjury_clients::message::{LEADER, Request};
@@ -14,6 +13,7 @@ use perjury_inject::net::Net;
 use perjury_inject::subprocess;
 use perjury_nemesis::Node;
 use perjury_runner::HarnessErrorKind;
+use perjury_runtime::mpsc::Sender;
 use perjury_system_file::{SystemFile, split_command};
 
 use super::inspection::OutputState;
@@ -51,7 +51,7 @@ impl Drivers {
     pub fn start(
         launch: DriverLaunch<'_>,
         net: &mut dyn Net,
-        guard: &mut Guard,
+        guard: Option<&mut Guard>,
         output: &mut OutputState,
     ) -> Result<Self, StartError> {
         let DriverLaunch {
@@ -131,7 +131,9 @@ impl Drivers {
                 let driver = start_driver(net, command, &hello, &mut logs[1], on_output("the driver"));
                 let driver = driver
                     .map_err(|error| error.reword(|why| secrets.redact(&format!("the driver: {why}"))))?;
-                guard.watch(driver.id());
+                if let Some((id, guard)) = driver.id().zip(guard) {
+                    guard.watch(id);
+                }
                 Some(driver)
             }
             None => None,
@@ -188,7 +190,7 @@ impl Drivers {
     }
 
     pub fn stop_user(&mut self, guard: Option<&mut Guard>) {
-        if let Some((driver, guard)) = self.user.take().map(|driver| driver.id()).zip(guard) {
+        if let Some((driver, guard)) = self.user.take().and_then(|driver| driver.id()).zip(guard) {
             guard.forget(driver);
         }
     }

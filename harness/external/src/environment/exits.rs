@@ -1,12 +1,13 @@
 //! Handles the exit of a program that the control node did not kill.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use perjury_inject::host::supervisor::Report;
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{HarnessError, HarnessErrorKind, Input};
+use perjury_runtime::{Instant, thread};
 use perjury_verdict::output::{Ending, Exit};
 use perjury_verdict::{Circumstance, Incident};
 
@@ -125,8 +126,8 @@ impl ExternalCluster {
             }
         };
         let events = self.event_sender.clone();
-        std::thread::spawn(move || {
-            std::thread::sleep(RESTART_PAUSE);
+        thread::spawn(move || {
+            thread::sleep(RESTART_PAUSE);
             // Sending fails only if the run is over.
             let _ = events.send(LoopEvent::Call(Box::new(restart)));
         });

@@ -1,9 +1,8 @@
 //! The failpoints that a cluster's programs have passed, and the choice among them.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_inject::host::failpoints::{Class, Operation, Origin, Point, Trigger};
 use perjury_inject::host::supervisor::Report;
@@ -11,6 +10,8 @@ use perjury_nemesis::ExternalFault;
 use perjury_nemesis::faults::failpoint::{During, Effect, Failpoint, UNREADABLE};
 use perjury_relay::Access;
 use perjury_results::failpoints::HitsByKind;
+use perjury_runtime::Instant;
+use perjury_runtime::mpsc::{self, Receiver, Sender};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use regex::RegexSet;

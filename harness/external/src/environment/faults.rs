@@ -1,10 +1,11 @@
 //! Injects and heals faults, and reports the effect that each one had.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_nemesis::{ClockFault, Crash, DiskFault, Link, Node, ResolvedFault, list_nodes};
 use perjury_runner::{FaultEffect, HarnessError, HarnessErrorKind, Input};
+use perjury_runtime::Instant;
 
 use super::ExternalCluster;
 use super::polling::growing_pause;

@@ -1,10 +1,11 @@
 //! Finds the leader by querying the nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_nemesis::Node;
 use perjury_runner::ClusterView;
+use perjury_runtime::Instant;
 
 use super::programs::Programs;
 use super::queries::{Querier, QueryPurpose, result_of};

@@ -1,11 +1,12 @@
 //! The values of `from_setup` are often a login, which a restart or time may invalidate.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_clients::meaning::{Purpose, Rules};
 use perjury_clients::message::{PRECONDITION, Response};
 use perjury_nemesis::Node;
+use perjury_runtime::Instant;
 use perjury_verdict::{Doubt, DoubtKind};
 
 use super::ExternalCluster;

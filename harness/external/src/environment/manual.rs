@@ -1,13 +1,14 @@
 //! Single operations and faults outside a test, as `perjury try` uses them.
 
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_checker::words::sanitize;
 use perjury_inject::host::{corruption, processes};
 use perjury_inject::net::NetworkKind;
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{FaultEffect, Input};
+use perjury_runtime::{Instant, thread};
 use serde_json::Value as Json;
 
 use super::ExternalCluster;
@@ -52,7 +53,7 @@ fn await_stop(supervisor: u32) {
             && processes::status_field::<String>(thread, "State")
                 .is_some_and(|state| state.starts_with(['R', 'S', 'D']))
         {
-            std::thread::sleep(Duration::from_millis(1));
+            thread::sleep(Duration::from_millis(1));
         }
     }
 }
@@ -227,7 +228,7 @@ impl ExternalCluster {
 
     /// The command that runs a program on the clients' side of the network, if the nodes cannot be reached from outside.
     pub fn client_shell(&self) -> Option<String> {
-        let client = self.drivers.built_in.id();
+        let client = self.drivers.built_in.id()?;
         let is_separate = |kind: &str| {
             let of = |process: &str| std::fs::read_link(format!("/proc/{process}/ns/{kind}")).ok();
             of(&client.to_string()) != of("self")
@@ -280,7 +281,7 @@ impl ExternalCluster {
             let deadline = Instant::now() + self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
             for index in earlier {
                 while !self.passes_ready_check(index)? && Instant::now() < deadline {
-                    std::thread::sleep(READY_PAUSE);
+                    thread::sleep(READY_PAUSE);
                 }
             }
             for index in &indexes {

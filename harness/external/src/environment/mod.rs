@@ -39,12 +39,13 @@ mod stray_values;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver, Sender};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_nemesis::Node;
 use perjury_results::failpoints::HitsByKind;
 use perjury_runner::HarnessErrorKind;
+use perjury_runtime::Instant;
+use perjury_runtime::mpsc::{self, Receiver, Sender};
 use perjury_verdict::DiskConflictKind;
 use perjury_verdict::responses::SeenForm;
 
@@ -52,7 +53,7 @@ use super::data_paths;
 use super::driver::EmbeddedDriver;
 use super::layout::Layout;
 use super::load::{Deliveries, Resends};
-use crate::installed;
+use crate::{installed, simulation};
 use directories::Modes;
 use drivers::{DriverLaunch, Drivers};
 use faults::ActiveFaults;
@@ -65,13 +66,12 @@ use perjury_engine::{Events, StartError};
 use perjury_inject::host::failpoints::Instrumentation;
 use perjury_inject::host::guard::Guard;
 use perjury_inject::host::supervisor::Report;
-use perjury_inject::net::relay::Relay;
 use perjury_inject::net::{Address, Net};
 use perjury_system_file::{CREATE, SystemFile, required_keys};
 use programs::Programs;
 use queries::{Querier, Queries};
 use readiness::Readiness;
-use relays::{StoreRelays, start_relay};
+use relays::{ClientRelay, StoreRelays, start_relay};
 
 /// The configuration of an external cluster.
 #[derive(Debug)]
@@ -172,7 +172,7 @@ pub struct ExternalCluster {
     progress: Events,
     // Fields drop in order, and drivers and programs must exit before their network is removed.
     drivers: Drivers,
-    relay: Option<Relay>,
+    relay: Option<ClientRelay>,
     store_relays: StoreRelays,
     secrets: Arc<Secrets>,
     programs: Programs,
@@ -246,15 +246,22 @@ impl ExternalCluster {
             return Err(StartError::new(missing.to_string()));
         }
         perjury_inject::host::processes::raise_descriptor_limit();
-        let mut guard = Guard::start(program.as_deref())
+        let machine = simulation::machine();
+        let mut guard = machine
+            .is_none()
+            .then(|| Guard::start(program.as_deref()))
+            .transpose()
             .map_err(|error| cannot("cannot start the cleanup process", error))?;
         let modes = Modes::of(&system_file);
         std::fs::create_dir_all(&folder).map_err(|error| cannot("cannot create the log directory", error))?;
         let mut layout = match layout {
             Some(layout) => layout,
             None => {
-                let root = directories::create_root(modes.root, &mut guard)
-                    .map_err(|error| cannot("cannot create the data directory", error))?;
+                let root = match &mut guard {
+                    Some(guard) => directories::create_root(modes.root, guard)
+                        .map_err(|error| cannot("cannot create the data directory", error))?,
+                    None => machine.map(|machine| machine.root()).unwrap_or_default(),
+                };
                 Layout::new(&system_file, nodes, &root, &mut *net)
                     .map_err(|error| cannot("cannot allocate ports", error))?
             }
@@ -327,7 +334,7 @@ impl ExternalCluster {
             kills: &programs.kills,
             events: &sender,
         };
-        let drivers = Drivers::start(launch, &mut *net, &mut guard, &mut output)?;
+        let drivers = Drivers::start(launch, &mut *net, guard.as_mut(), &mut output)?;
         let system_file = Arc::new(system_file);
         let folders = programs
             .iter()
@@ -371,7 +378,7 @@ impl ExternalCluster {
             outside_watch: None,
             resumption: None,
             began: Instant::now(),
-            guard: Some(guard),
+            guard,
         })
     }
 
@@ -413,7 +420,9 @@ impl ExternalCluster {
 
     /// A handle that interrupts the run.
     pub fn interrupter(&self) -> Interrupter {
-        Interrupter::from_sender(self.event_sender.clone(), || LoopEvent::Interrupted)
+        let events = self.event_sender.clone();
+        // Sending fails only if the run is over.
+        Interrupter::new(move || drop(events.send(LoopEvent::Interrupted)))
     }
 
     /// Where the nodes' ports are, as clients reach them.

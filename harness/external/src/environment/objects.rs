@@ -4,11 +4,12 @@
 //! other's attempts, one of which may be at a paused node. They all use the first object that is ready.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_clients::message::{Request, Response, is_unsent};
 use perjury_model::CREATE;
 use perjury_runner::CreatedObject;
+use perjury_runtime::Instant;
 use perjury_system_file::SystemFile;
 use perjury_verdict::{Doubt, DoubtKind};
 use serde_json::Value as Json;

@@ -4,11 +4,12 @@
 //! That is repeated after the writes of the trial of fresh keys, because a Raft leader may apply old entries only with a new one.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_checker::{Function, History, Operation, Outcome, Value};
 use perjury_engine::event_loop::Inbox;
 use perjury_runner::{HarnessError, HarnessErrorKind, Input, TRIAL_VALUES};
+use perjury_runtime::Instant;
 use perjury_verdict::{Doubt, DoubtKind};
 use perjury_workloads::Call;
 use serde_json::Value as Json;

@@ -6,10 +6,11 @@ use std::io::Read;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use perjury_clients::protocol::secrets::Secrets;
 use perjury_inject::host::{beside, maps, processes};
+use perjury_runtime::Instant;
 use regex::Regex;
 
 use super::outside_files::{OutsideFiles, list_some};

@@ -1,6 +1,8 @@
 //! The pauses between polls.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use perjury_runtime::Instant;
 
 pub(super) const SHORTEST_PAUSE: Duration = Duration::from_millis(1);
 

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::Sender;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minijinja::Value;
 use perjury_nemesis::Node;
+use perjury_runtime::Instant;
+use perjury_runtime::mpsc::Sender;
 
 use super::LoopEvent;
 use super::disk_log::DiskLog;

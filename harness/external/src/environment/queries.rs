@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
-use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use perjury_inject::host::command::{Commands, Output, Running};
 use perjury_inject::host::launch::Launch;
 use perjury_inject::host::processes;
 use perjury_inject::net::Net;
+use perjury_runtime::mpsc::Sender;
 
 use super::LoopEvent;
 use super::programs::Programs;

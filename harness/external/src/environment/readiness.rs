@@ -2,10 +2,11 @@
 //! has rejoined its cluster, and one that clients never contact would otherwise not be checked at all.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_engine::event_loop::Inbox;
 use perjury_runner::Input;
+use perjury_runtime::Instant;
 
 use super::queries::{Querier, QueryPurpose, result_of};
 use crate::layout::Layout;

@@ -3,33 +3,43 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
-use std::sync::mpsc::Sender;
 
 use perjury_inject::host::Supervised;
 use perjury_inject::host::supervisor::{Report, SupervisorCommand, SupervisorHandle};
 use perjury_inject::net::relay::Relay;
 use perjury_inject::net::{Net, store_relay};
+use perjury_nemesis::Node;
 use perjury_relay::Protocol;
 use perjury_runner::HarnessErrorKind;
+use perjury_runtime::mpsc::Sender;
 
 use super::LoopEvent;
 use super::failpoints::Failpoints;
 use crate::layout::Layout;
+use crate::simulation;
 use perjury_system_file::{StoreProtocol, SystemFile};
+
+/// Calls [`Relay::lose`]. Dropping it ends the relay.
+pub(super) type ClientRelay = Box<dyn FnMut(Node, u8) -> io::Result<u64>>;
 
 /// Starts the clients' relay, and points the clients' addresses in `layout` at it.
 pub(super) fn start_relay(
     net: &mut dyn Net,
     program: Option<&Path>,
     layout: &mut Layout,
-) -> io::Result<Relay> {
+) -> io::Result<ClientRelay> {
+    if let Some(machine) = simulation::machine() {
+        return Ok(Box::new(
+            |node, percent| Ok(machine.lose_responses(node, percent)),
+        ));
+    }
     let mut relay = Relay::start(net, program)?;
     for process in &mut layout.processes {
         for address in process.ports.values_mut() {
             address.direct = relay.forward(process.node, address.direct)?;
         }
     }
-    Ok(relay)
+    Ok(Box::new(move |node, percent| relay.lose(node, percent)))
 }
 
 /// The relay of each program that uses a store, by its index.

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use perjury_clients::message::{CONNECTION_REFUSED, NO_LEADER, PRECONDITION, Response};
 use perjury_clients::protocol::secrets::Secrets;
+use perjury_runtime::{Instant, wall_clock};
 use perjury_verdict::responses::SeenForm;
 
 /// When programs were killed, for the threads that read responses.
@@ -30,7 +31,7 @@ impl Kills {
     pub fn finish(&self, index: usize) {
         let mut times = self.times();
         if times.under_way.remove(&index) {
-            times.last_finished = Some(SystemTime::now());
+            times.last_finished = Some(wall_clock());
         }
     }
 

@@ -1,7 +1,7 @@
 //! A cluster that starts on the image of a crash, as if all of its nodes had just been killed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_engine::{ImageSource, Restart, StartError};
 use perjury_inject::host::processes;
@@ -9,6 +9,7 @@ use perjury_inject::host::supervisor::Report;
 use perjury_inject::net::{LoopbackNet, Net};
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_runner::{CRASH_FAULT_ID, FinishedTest, HarnessError, HarnessErrorKind, Input};
+use perjury_runtime::Instant;
 use perjury_verdict::data::IntegrityCheck;
 use perjury_verdict::{Circumstance, Incident};
 

@@ -1,7 +1,7 @@
 //! Connects the cluster to the event loop: sends requests to drivers, and turns responses and other events into runner inputs.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_checker::{Function, Value};
 use perjury_engine::NodeData;
@@ -13,6 +13,7 @@ use perjury_runner::{
     Attempt, ClusterView, DRIVER_TIMEOUT, Failure, FinishedTest, HarnessError, HarnessErrorKind, Input,
     Notice, PROBE_KEY, Phase,
 };
+use perjury_runtime::Instant;
 use perjury_verdict::DiskConflictKind;
 use perjury_verdict::output::NodeOutput;
 
@@ -338,7 +339,7 @@ impl Cluster for ExternalCluster {
         self.inject_or_heal(id, None);
     }
 
-    fn tick(&mut self, inbox: &mut Inbox) -> Option<Instant> {
+    fn tick(&mut self, inbox: &mut Inbox) -> Option<std::time::Instant> {
         let deferred = self.poll_deferred();
         let now = Instant::now();
         let leader_pause = self.recovery_pause(leader::POLL_INTERVAL);
@@ -386,6 +387,7 @@ impl Cluster for ExternalCluster {
         .into_iter()
         .flatten()
         .min()
+        .map(Into::into)
     }
 
     fn receive(&mut self, wait: Duration, inbox: &mut Inbox) -> bool {

@@ -1,8 +1,9 @@
 //! `setup` under `[node]` and `[client]`: each line runs once for the cluster, on a node that accepts it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_nemesis::Node;
+use perjury_runtime::Instant;
 
 use super::ExternalCluster;
 use super::queries::QueryPurpose;

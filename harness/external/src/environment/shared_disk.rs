@@ -7,13 +7,13 @@ use std::io;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver, Sender};
 
 use perjury_inject::host::failpoints::Instrumentation;
 use perjury_inject::host::supervisor::{self, Report, SupervisorCommand, SupervisorHandle, Tail};
 use perjury_inject::host::{Supervised as _, disk_users};
 use perjury_inject::net::Net;
 use perjury_nemesis::Node;
+use perjury_runtime::mpsc::{self, Receiver, Sender};
 
 use super::LoopEvent;
 use super::disk_log::DiskLog;

@@ -2,8 +2,7 @@
 
 use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::RecvTimeoutError;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::directories::{self, Modes};
 use super::queries::{QueryPurpose, result_of};
@@ -13,6 +12,8 @@ use perjury_clients::meaning::{Purpose, Rules};
 use perjury_clients::message::Response;
 use perjury_engine::StartError;
 use perjury_runner::Input;
+use perjury_runtime::mpsc::RecvTimeoutError;
+use perjury_runtime::{Instant, thread};
 use perjury_system_file::{DEFAULT_START_TIMEOUT, LocatedTemplate, unprotect};
 
 /// The pause before a retry.
@@ -307,7 +308,7 @@ impl ExternalCluster {
                 self.secrets.redact(&why(self))
             ));
         }
-        std::thread::sleep(RETRY_PAUSE);
+        thread::sleep(RETRY_PAUSE);
         Ok(())
     }
 

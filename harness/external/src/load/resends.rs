@@ -8,9 +8,10 @@
 //! span a restart.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_nemesis::{Node, stream};
+use perjury_runtime::Instant;
 use perjury_verdict::{Phase, ResendCounts};
 use rand::RngExt;
 use rand::seq::IndexedRandom;

@@ -1,8 +1,9 @@
 //! The part of `perjury try` that waits for the cluster: for its first response, for a leader, and after each fault.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_nemesis::Node;
+use perjury_runtime::{Instant, thread};
 use serde_json::{Value as Json, json};
 
 use super::{Answer, RETRY_PAUSE, Result, TIMEOUT_HINT, Trial, TrialError};
@@ -80,7 +81,7 @@ impl<'a> Trial<'a, '_> {
                     Ok(false)
                 };
             }
-            std::thread::sleep(RETRY_PAUSE);
+            thread::sleep(RETRY_PAUSE);
         }
     }
 
@@ -104,7 +105,7 @@ impl<'a> Trial<'a, '_> {
         let deadline = Instant::now() + self.start_timeout();
         let mut leaders = self.cluster.query_leader()?;
         while leaders.is_empty() && Instant::now() < deadline {
-            std::thread::sleep(RETRY_PAUSE);
+            thread::sleep(RETRY_PAUSE);
             leaders = self.cluster.query_leader()?;
         }
         self.leaders = leaders.len();
@@ -132,7 +133,7 @@ impl<'a> Trial<'a, '_> {
                 ))?;
                 return self.show_log();
             }
-            std::thread::sleep(RETRY_PAUSE);
+            thread::sleep(RETRY_PAUSE);
         }
         Ok(())
     }
@@ -143,7 +144,7 @@ impl<'a> Trial<'a, '_> {
         }
         if self.leaders > 0 {
             let before = self.cluster.query_leader()?;
-            std::thread::sleep(STABLE_FOR);
+            thread::sleep(STABLE_FOR);
             if !self.is_same_leader(&before)? {
                 return Ok(Some("the cluster has no stable leader".to_owned()));
             }

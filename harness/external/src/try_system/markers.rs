@@ -1,8 +1,9 @@
 //! Unique writes that can be looked for later, in whatever operations a system has.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_nemesis::Node;
+use perjury_runtime::{Instant, thread};
 use perjury_workloads::kafka::LOG_TXN;
 use serde_json::{Value as Json, json};
 
@@ -185,7 +186,7 @@ impl<'a> Trial<'a, '_> {
             if Instant::now() >= deadline {
                 return Ok(found.filter(|_| !may_be_consumed));
             }
-            std::thread::sleep(RETRY_PAUSE);
+            thread::sleep(RETRY_PAUSE);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The part of `perjury try` that uses queues, logs, watches, locks and ID generators.
 
+use perjury_runtime::thread;
 use perjury_workloads::kafka::LOG_TXN;
 use serde_json::{Value as Json, json};
 
@@ -93,9 +94,7 @@ impl Trial<'_, '_> {
     fn await_delivery(&mut self, f: &str, key: &str, value: &Json) -> Result<Option<Json>> {
         for _ in 0..5 {
             match self.perform(f, key, value.clone())? {
-                Some(result) if result.is_null() || result == json!([]) => {
-                    std::thread::sleep(3 * RETRY_PAUSE)
-                }
+                Some(result) if result.is_null() || result == json!([]) => thread::sleep(3 * RETRY_PAUSE),
                 result => return Ok(result),
             }
         }

@@ -21,9 +21,10 @@ mod transactions;
 
 use std::collections::BTreeSet;
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_nemesis::Node;
+use perjury_runtime::{Instant, thread};
 use perjury_verdict::responses::SeenForm;
 use perjury_verdict::words::plural;
 use perjury_workloads::kafka::{COMPACTED, LOG_TXN};
@@ -380,7 +381,7 @@ impl<'a, 'o> Trial<'a, 'o> {
                     return Ok(answer);
                 }
             }
-            std::thread::sleep(RETRY_PAUSE);
+            thread::sleep(RETRY_PAUSE);
         }
     }
 
@@ -396,7 +397,7 @@ impl<'a, 'o> Trial<'a, 'o> {
         loop {
             match self.invoke_anywhere(f, key, value, LAG_LIMIT)? {
                 Answer::Ok(result) if !is_expected(&result) && Instant::now() < deadline => {
-                    std::thread::sleep(RETRY_PAUSE);
+                    thread::sleep(RETRY_PAUSE);
                 }
                 answer => return Ok(answer),
             }

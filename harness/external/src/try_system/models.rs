@@ -8,6 +8,7 @@ use perjury_checker::words::describe_call;
 use perjury_checker::{Operation, Outcome};
 use perjury_model::{Model, ModelWorkload};
 use perjury_nemesis::Node;
+use perjury_runtime::thread;
 use perjury_workloads::{Call, Rounds, Workload};
 use serde_json::json;
 
@@ -105,7 +106,7 @@ impl<'a> Trial<'a, '_> {
             );
             if !answer.is_ok() && !answer.is_declined() {
                 self.serving = Node(self.last.handled_by.0 % self.nodes.len() as u16 + 1);
-                std::thread::sleep(RETRY_PAUSE);
+                thread::sleep(RETRY_PAUSE);
             }
             last = None;
             match outcomes

@@ -1,6 +1,6 @@
 //! The part of `perjury try` that uses custom faults, membership changes, releases, checkers and log patterns.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_checker::{HistoryBuilder, Outcome, Verdict};
 use perjury_engine::StartError;
@@ -8,6 +8,7 @@ use perjury_nemesis::faults::custom::Defined;
 use perjury_nemesis::faults::upgrade::{self, Upgrade};
 use perjury_nemesis::{ExternalFault, FaultSort, Node, ResolvedFault, TargetClass};
 use perjury_runner::FaultEffect;
+use perjury_runtime::{Instant, thread};
 use serde_json::{Value as Json, json};
 
 use super::markers::Marker;
@@ -171,7 +172,7 @@ impl<'a> Trial<'a, '_> {
             )?;
             let was_rejected = matches!(outcomes, [Err(_), Ok(_)]) && began.elapsed() < table.timeout;
             match retries.next().filter(|_| was_rejected) {
-                Some(pause) => std::thread::sleep(pause),
+                Some(pause) => thread::sleep(pause),
                 None => return self.report_fault(&what, outcomes),
             }
         }
@@ -241,7 +242,7 @@ impl<'a> Trial<'a, '_> {
             _ => "",
         };
         let injected = self.cluster.apply_fault(id, Some(fault));
-        std::thread::sleep(RETRY_PAUSE);
+        thread::sleep(RETRY_PAUSE);
         // Whatever has happened, the fault is undone: it may have changed the machine.
         let healed = self.cluster.apply_fault(id, None);
         if self.cluster.is_interrupted() {

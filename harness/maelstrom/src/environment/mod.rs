@@ -157,7 +157,9 @@ impl MaelstromCluster {
 
     /// A handle that interrupts the run.
     pub fn interrupter(&self) -> Interrupter {
-        Interrupter::from_sender(self.event_sender.clone(), || LoopEvent::Interrupted)
+        let events = self.event_sender.clone();
+        // Sending fails only if the run is over.
+        Interrupter::new(move || drop(events.send(LoopEvent::Interrupted)))
     }
 
     /// Starts a node and sends it `init`.
@@ -481,7 +483,7 @@ impl Cluster for MaelstromCluster {
                 self.deliver(message, inbox.now_ns());
             }
         }
-        let next_message = self.network.next().map(|at_ns| inbox.instant_at(at_ns));
+        let next_message = self.network.next().map(|at_ns| inbox.instant_at(at_ns).into());
         if self.logs_due.is_some_and(|due| due <= Instant::now()) {
             self.print_logs();
             self.logs_due = Some(Instant::now() + PRINT_LOGS_EVERY);

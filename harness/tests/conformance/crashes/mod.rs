@@ -4,16 +4,15 @@ mod methods;
 pub mod server;
 mod storage;
 
-use std::path::Path;
-use std::{fmt, fs, io};
+use std::{fmt, io};
 
 use libtest_mimic::{Completion, Failed, Trial};
 use perjury_inject::host::allowed;
 use serde_json::Value;
 
-use crate::files::RUNS;
+use crate::folder::{self, Folder, Mode, OUTPUT, RUNS};
+use crate::programs::SAVING_NODE;
 use crate::random::{Random, Stream};
-use crate::run::{self, OUTPUT, run_line};
 use methods::{Expected, METHODS, Method};
 
 /// The seeds below this have one method each, and short searches.
@@ -101,7 +100,7 @@ impl Case {
         })
     }
 
-    fn system_file(&self) -> io::Result<String> {
+    fn system_file(&self, folder: &Folder) -> io::Result<String> {
         let (count, disk) = match self.layout {
             Layout::OneNode => (1, "data"),
             Layout::ThreeDisks => (3, "data"),
@@ -109,10 +108,8 @@ impl Case {
         };
         let arguments = ["name", "http.listen", disk, "all.http"].map(|name| format!("{{{{ {name} }}}}"));
         let start = format!(
-            "'{}' {} {} {}",
-            std::env::current_exe()?.display(),
-            crate::SAVING_NODE,
-            self.seed,
+            "{} {}",
+            folder.program(SAVING_NODE, self.seed)?,
             arguments.join(" ")
         );
         let (start, is_shared) = (Value::from(start), self.layout == Layout::SharedDisk);
@@ -124,15 +121,12 @@ impl Case {
 
     fn run(&self) -> Result<(), Failed> {
         for attempt in 1..=MAX_TRIES {
-            let folder = tempfile::Builder::new()
-                .prefix(&format!("perjury-crash-states-{}-", self.seed))
-                .disable_cleanup(std::env::var_os("CONFORMANCE_KEEP").is_some())
-                .tempdir()?;
-            match self.search(folder.path(), attempt)? {
+            let mut folder = Folder::new(Mode::Processes, &format!("crash-states-{}", self.seed))?;
+            match self.search(&mut folder, attempt)? {
                 None => break,
                 Some(Mistake::Weak(what)) if attempt < MAX_TRIES => eprintln!("{self}: {what}; trying again"),
                 Some(Mistake::Weak(what) | Mistake::Wrong(what)) => {
-                    let (output, program) = (folder.keep().join(OUTPUT), run::perjury());
+                    let (output, program) = (folder.keep().join(OUTPUT), folder::perjury());
                     let repeat = format!(
                         "CONFORMANCE_MATCH='crash states' .ci/conformance {} {} 1",
                         program.display(),
@@ -150,8 +144,8 @@ impl Case {
         Ok(())
     }
 
-    fn search(&self, folder: &Path, attempt: u64) -> io::Result<Option<Mistake>> {
-        fs::write(folder.join("store.toml"), self.system_file()?)?;
+    fn search(&self, folder: &mut Folder, attempt: u64) -> io::Result<Option<Mistake>> {
+        folder.write("store.toml", self.system_file(folder)?)?;
         let seconds = match self.expected {
             // The search ends with its finding.
             Expected::Invalid(..) => 30,
@@ -162,10 +156,9 @@ impl Case {
         let length = if nemesis == "none" { attempt } else { attempt + 1 };
         let line =
             format!("test --system ./store.toml --workload {workload} --nemesis {nemesis} --seed {seed}");
-        let code = run_line(
-            folder,
-            &format!("{line} -t {length}s --rate 150 --keys 3 --crash-states {seconds}s"),
-        )?;
+        let code = folder.run(&format!(
+            "{line} -t {length}s --rate 150 --keys 3 --crash-states {seconds}s"
+        ))?;
         let images = stored(folder, "verdict.json")["coverage"]["crash_states"]["images"]
             .as_u64()
             .unwrap_or(0);
@@ -180,12 +173,12 @@ impl Case {
     }
 }
 
-fn check_finding(folder: &Path, count: usize, mildest: &[&str]) -> io::Result<Option<Mistake>> {
+fn check_finding(folder: &mut Folder, count: usize, mildest: &[&str]) -> io::Result<Option<Mistake>> {
     let crashes = stored(folder, "crashes.json");
     let all = crashes["crashes"].as_array().into_iter().flatten();
     let kinds = Vec::from_iter(all.filter_map(|crash| crash["kind"].as_str()));
     for command in ["check", "replay"] {
-        let code = run_line(folder, &format!("{command} {RUNS}/latest"))?;
+        let code = folder.run(&format!("{command} {RUNS}/latest"))?;
         let result = format!("`{command}` has the exit code {code:?}");
         return Ok(Some(match (command, code) {
             _ if stored(folder, "crashes.json") != crashes => {
@@ -202,7 +195,6 @@ fn check_finding(folder: &Path, count: usize, mildest: &[&str]) -> io::Result<Op
 }
 
 /// A file of the latest run.
-fn stored(folder: &Path, name: &str) -> Value {
-    let bytes = fs::read(folder.join(RUNS).join("latest").join(name));
-    serde_json::from_slice(&bytes.unwrap_or_default()).unwrap_or_default()
+fn stored(folder: &Folder, name: &str) -> Value {
+    serde_json::from_str(&folder.read(format!("{RUNS}/latest/{name}"))).unwrap_or_default()
 }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::methods::Method;
 use super::storage::Storage;
-use crate::node::read_request;
+use crate::node::{Message, read_request};
 
 /// How long the step after an early reply waits. The client has to get the reply first.
 const LAG: Duration = Duration::from_millis(10);
@@ -66,7 +66,7 @@ pub fn main(method: Method, arguments: &[String]) -> io::Result<()> {
     let (listener, peers) = (TcpListener::bind(listen)?, &Vec::from_iter(peers.split(',')));
     let serve = move |stream: TcpStream| {
         let mut reader = BufReader::new(&stream);
-        while let Some((path, _)) = read_request(&mut reader) {
+        while let Some(Message { path, .. }) = read_request(&mut reader) {
             let key = path.split('/').nth(2).expect("a key");
             let owner = key.bytes().map(usize::from).sum::<usize>() % peers.len();
             if *name == format!("n{}", owner + 1) {

@@ -5,20 +5,15 @@
 
 pub mod server;
 
-use std::path::Path;
-use std::sync::Mutex;
-use std::{fmt, fs};
+use std::{fmt, io};
 
-use libtest_mimic::Failed;
-
+use crate::folder::{Folder, Mode, OUTPUT};
+use crate::outcome::{Mistake, Outcome, Scenario, Truth, Verdict};
+use crate::programs::REJECTING_NODE;
 use crate::random::{Random, Stream};
-use crate::run::{self, OUTPUT, run_line};
+use crate::speed::Speed;
 
-/// The seeds below this have each protocol with and without a bug.
-pub const QUICK_SEEDS: u64 = 12;
-
-/// The share of the observed bugs that a campaign has to find.
-const MIN_INVALID_PERCENT: usize = 85;
+const ALL_FIELDS: [usize; 7] = [1, 2, 3, 4, 5, 6, 7];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
@@ -50,10 +45,21 @@ pub enum Rejections {
     Some(u64),
     /// This percentage, of which a third takes effect at once and a third a little later.
     Timeouts(u64),
+    /// This percentage, all of which take effect.
+    LostAcknowledgements(u64),
     /// All in the second second.
     Outage,
     /// All at two of three nodes.
     Followers,
+}
+
+/// The requests that can be rejected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    All,
+    Updates,
+    NewKeys,
+    ExistingKeys,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +77,8 @@ pub struct Case {
     pub workload: &'static str,
     pub style: Style,
     pub rejections: Rejections,
+    pub scope: Scope,
+    pub speed: Speed,
     pub bug: Option<Bug>,
     /// Whether successes have an ID, a version and a flag for a new key.
     pub has_extras: bool,
@@ -92,12 +100,14 @@ impl fmt::Display for Case {
             workload,
             style,
             rejections,
+            scope,
+            speed,
             bug,
             ..
         } = self;
         write!(
             f,
-            "responses {seed}: {protocol:?}, {workload}, {style:?}, {rejections:?}, bug {bug:?}"
+            "responses {seed}: {protocol:?}, {workload}, {style:?}, {rejections:?} of {scope:?}, {speed:?}, bug {bug:?}"
         )
     }
 }
@@ -116,15 +126,16 @@ impl Case {
         use {Bug::*, Rejections::*, Style::*};
         let random = &mut Random::new(seed, Stream::Responses);
         let percent = random.pick(&[2, 5, 15, 30]);
-        Case {
+        let mut case = Case {
             seed,
             protocol: [Protocol::Http, Protocol::Grpc, Protocol::Text][seed as usize % 3],
-            workload: random.pick(&["register", "register", "cas", "cas", "set", "counter"]),
+            workload: random.pick(&["register", "register", "cas", "cas", "set", "counter", "delete"]),
             style: random.pick(&[Flag, NoFlag, Code, Message, NotFound]),
             rejections: random.pick(&[
                 Never,
                 Rejections::Some(percent),
                 Timeouts(percent),
+                LostAcknowledgements(percent),
                 Outage,
                 Followers,
             ]),
@@ -135,7 +146,22 @@ impl Case {
             errors: (0..random.pick(&[1, 1, 3, 12])).map(|_| words(random)).collect(),
             mismatch: words(random),
             missing: words(random),
+            scope: random.pick(&[
+                Scope::All,
+                Scope::All,
+                Scope::All,
+                Scope::Updates,
+                Scope::NewKeys,
+                Scope::ExistingKeys,
+            ]),
+            // The witnesses rely on every response to arrive.
+            speed: random.pick(&[Speed::Instant, Speed::Instant, Speed::Jittery]),
+        };
+        if case.workload == "delete" {
+            // The store does not know whether a delete explains a missing value.
+            case.bug = case.bug.and(Option::Some(Phantom));
         }
+        case
     }
 
     /// The file that a user would write who has never seen a rejection.
@@ -178,6 +204,7 @@ impl Case {
         };
         let operations: &[_] = match self.workload {
             "set" => &[("members", ""), ("add", "/{{ value }}")],
+            "delete" => &[("read", ""), ("write", "/{{ value }}"), ("delete", "")],
             "counter" => &[("read", ""), ("increment", "/{{ value }}")],
             _ => &[
                 ("read", ""),
@@ -200,6 +227,15 @@ impl Case {
         ) + &String::from_iter(operations.iter().map(|(f, arguments)| operation(f, arguments)))
     }
 
+    /// The fields of gRPC's response to an update.
+    fn fields_of_done(&self) -> &'static [usize] {
+        if self.style == Style::Code {
+            &[2, 6]
+        } else {
+            &ALL_FIELDS
+        }
+    }
+
     fn proto(&self) -> String {
         let types = ["bool", "int32", "string", "string", "string", "int64", "bool"];
         let fields = |numbers: &[usize]| {
@@ -209,97 +245,64 @@ impl Case {
                     .map(|n| format!("{} {} = {n}; ", types[n - 1], self.names[n - 1])),
             )
         };
-        let all = [1, 2, 3, 4, 5, 6, 7];
         format!(
             "syntax = 'proto3'; service KV {{ rpc Get(Request) returns (Found); rpc Put(Request) returns (Done); }}\n\
              message Request {{ string path = 1; }} message Found {{ {} }} message Done {{ {} }}",
-            fields(&all),
-            fields(if self.style == Style::Code { &[2, 6] } else { &all }),
+            fields(&ALL_FIELDS),
+            fields(self.fields_of_done()),
         )
     }
+}
 
-    /// Returns whether the run was invalid, if it showed the bug.
-    fn run(&self) -> Result<Option<bool>, Failed> {
-        let folder = tempfile::Builder::new()
-            .prefix(&format!("perjury-responses-{}-", self.seed))
-            .disable_cleanup(std::env::var_os("CONFORMANCE_KEEP").is_some())
-            .tempdir()?;
-        let (path, seed) = (folder.path(), self.seed);
+impl Scenario for Case {
+    fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    fn run(&self, mode: Mode) -> io::Result<Outcome> {
+        let (mut folder, seed) = (Folder::new(mode, &format!("responses-{}", self.seed))?, self.seed);
         let program = format!(
-            "'{}' {} {seed} '{}'",
-            std::env::current_exe()?.display(),
-            crate::REJECTING_NODE,
-            path.display()
+            "{} '{}'",
+            folder.program(REJECTING_NODE, seed)?,
+            folder.path().display()
         );
-        fs::write(path.join("kv.proto"), self.proto())?;
-        let test = |more: &str| {
-            fs::write(path.join(OUTPUT), "")?;
-            fs::write(path.join("store.toml"), self.system_file(&program) + more)?;
-            run_line(
-                path,
-                &format!(
-                    "test --system ./store.toml -w {} -t 3s --rate 120 --recovery-limit 3s --seed {seed}",
-                    self.workload
-                ),
-            )
+        folder.write("kv.proto", self.proto())?;
+        let workload = self.workload;
+        let test = |folder: &mut Folder, more: &str| {
+            folder.write(OUTPUT, "")?;
+            folder.write("store.toml", self.system_file(&program) + more)?;
+            folder.run(&format!(
+                "test --system ./store.toml -w {workload} -t 3s --rate 120 --recovery-limit 3s --seed {seed}"
+            ))
         };
-        let code = test("")?;
-        let is_observed = !read(path, server::WITNESSES).is_empty();
-        let suggestion = || {
-            read(path, OUTPUT)
-                .lines()
-                .map(str::trim)
-                .find(|line| line.starts_with("ok = "))
-                .map(str::to_owned)
+        let code = test(&mut folder, "")?;
+        let witness = Some(folder.read(server::WITNESSES)).filter(|text| !text.is_empty());
+        let truth = match (self.bug, &witness) {
+            (None, _) => Truth::Legal,
+            (_, None) => Truth::Unproven,
+            _ => Truth::Violated,
         };
-        let line = suggestion().filter(|_| self.bug.is_none());
-        println!("{self}: exit code {code:?}, observed {is_observed}, {line:?}");
-        let problem = match (code, line) {
-            (Some(1), _) if self.bug.is_none() => "a correct store was accused",
-            (Some(0), _) if is_observed => "a violation passed",
-            (Some(2), Some(line)) if !matches!(test(&line)?, Some(0 | 2)) || suggestion().is_some() => {
-                "the suggested line does not work"
-            }
-            (Some(0..=2), _) => return Ok(is_observed.then_some(code == Some(1))),
-            _ => "there is no verdict",
+        let mut outcome = Outcome {
+            is_disturbed: truth == Truth::Legal && self.rejections != Rejections::Never,
+            witness,
+            ..Outcome::of(truth, Verdict::of_exit_code(code), code)
         };
-        let (output, program) = (folder.keep().join(OUTPUT), run::perjury());
-        Err(format!("{self}: {problem}\n  output   {}\n  repeat   CONFORMANCE_MATCH=responses .ci/conformance {} {seed} 1", output.display(), program.display()).into())
-    }
-}
-
-fn read(folder: &Path, name: &str) -> String {
-    fs::read_to_string(folder.join(name)).unwrap_or_default()
-}
-
-/// Runs these cases. With `checks_share`, most of the observed bugs have to be invalid.
-pub fn campaign(cases: Vec<Case>, jobs: u64, checks_share: bool) -> Result<(), Failed> {
-    let (pending, results) = (Mutex::new(cases.into_iter()), Mutex::new(Vec::new()));
-    let next = || pending.lock().expect("no panic").next();
-    std::thread::scope(|scope| {
-        for _ in 0..jobs {
-            scope.spawn(|| {
-                while let Some(case) = next() {
-                    let result = case.run();
-                    results.lock().expect("no panic").push(result);
-                }
-            });
+        if !matches!(code, Some(0..=2)) {
+            outcome.mistake = Some(Mistake::NoVerdict);
+        } else if let Some(line) = suggestion(&folder).filter(|_| truth == Truth::Legal && code == Some(2))
+            && (!matches!(test(&mut folder, &line)?, Some(0 | 2)) || suggestion(&folder).is_some())
+        {
+            outcome.mistake = Some(Mistake::WrongHint);
         }
-    });
-    let results = results.into_inner().expect("no panic");
-    let mut problems = Vec::from_iter(
-        results
-            .iter()
-            .filter_map(|result| Some(result.as_ref().err()?.message()?.to_owned())),
-    );
-    let observed = Vec::from_iter(results.iter().flatten().flatten());
-    let invalid = observed.iter().filter(|is_invalid| ***is_invalid).count();
-    let share = format!("{invalid} of {} observed bugs were invalid", observed.len());
-    println!("responses: {share}");
-    problems.extend((checks_share && invalid * 100 < observed.len() * MIN_INVALID_PERCENT).then_some(share));
-    if problems.is_empty() {
-        Ok(())
-    } else {
-        Err(problems.join("\n").into())
+        Ok(outcome.close(folder))
     }
+}
+
+fn suggestion(folder: &Folder) -> Option<String> {
+    let output = folder.read(OUTPUT);
+    let line = output
+        .lines()
+        .map(str::trim)
+        .find(|line| line.starts_with("ok = "));
+    line.map(str::to_owned)
 }

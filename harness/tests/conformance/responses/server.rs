@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use perjury_runtime::Instant;
 use serde_json::{Map, Value, json};
 
-use super::{Bug, Case, Protocol, Rejections, Style};
-use crate::node::read_request;
+use super::{Bug, Case, Protocol, Rejections, Scope, Style};
+use crate::node::{Message, read_request};
+use crate::os::{self, Port};
 use crate::random::{Random, Stream};
 
 /// The store's own record of the wrong results that it has returned.
@@ -68,21 +70,36 @@ impl Store {
         }
         let is_rejected = match self.case.rejections {
             Rejections::Never => false,
-            Rejections::Some(percent) | Rejections::Timeouts(percent) => self.random.percent(percent),
+            Rejections::Some(percent)
+            | Rejections::Timeouts(percent)
+            | Rejections::LostAcknowledgements(percent) => self.random.percent(percent),
             Rejections::Outage => self.began.elapsed().as_secs() == 1,
             Rejections::Followers => self.is_follower,
         };
-        if !is_rejected {
+        let is_read = path.starts_with("/read") || path.starts_with("/members");
+        let is_new = self.entry_of(path).is_none_or(|entry| entry.value.is_empty());
+        let is_in_scope = match self.case.scope {
+            Scope::All => true,
+            Scope::Updates => !is_read,
+            Scope::NewKeys => !is_read && is_new,
+            Scope::ExistingKeys => !is_new,
+        };
+        // Followers do not have the data.
+        if !is_rejected || !is_in_scope && self.case.rejections != Rejections::Followers {
             return self.apply(path, true);
         }
         match (self.case.rejections, self.random.below(3)) {
-            (Rejections::Timeouts(_), 0) => _ = self.apply(path, false),
+            (Rejections::Timeouts(_), 0) | (Rejections::LostAcknowledgements(_), _) => {
+                _ = self.apply(path, false)
+            }
             (Rejections::Timeouts(_), 1) => self.late.push((Instant::now(), path.to_owned())),
             _ => {}
         }
-        Answer::Rejected {
-            is_read: path.starts_with("/read") || path.starts_with("/members"),
-        }
+        Answer::Rejected { is_read }
+    }
+
+    fn entry_of(&self, path: &str) -> Option<&Entry> {
+        self.entries.get(path.split('/').nth(2)?)
     }
 
     fn apply(&mut self, path: &str, is_answered: bool) -> Answer {
@@ -150,6 +167,34 @@ impl Store {
         }
     }
 
+    fn document(&self, fields: BTreeMap<usize, Value>) -> String {
+        let named = fields
+            .into_iter()
+            .map(|(number, value)| (self.case.names[number - 1].clone(), value));
+        Value::from(Map::from_iter(named)).to_string()
+    }
+
+    /// The response to a simulated gRPC request. Its unset fields have their defaults, as after decoding.
+    fn message(&mut self, request: &str) -> String {
+        let path = request.split('"').nth(3).unwrap_or_default();
+        let defaults = [
+            json!(false),
+            json!(0),
+            json!(""),
+            json!(""),
+            json!(""),
+            json!(0),
+            json!(false),
+        ];
+        let mut all = BTreeMap::from_iter((1..).zip(defaults));
+        match self.fields(path) {
+            Ok(fields) => all.extend(fields.into_iter().filter(|(_, value)| !value.is_null())),
+            Err(message) => return json!(message).to_string(),
+        }
+        all.retain(|number, _| request.starts_with("Get") || self.case.fields_of_done().contains(number));
+        self.document(all)
+    }
+
     /// The fields of a response, or the message of a "not found".
     fn fields(&mut self, path: &str) -> Result<BTreeMap<usize, Value>, String> {
         let (answer, (code, error), case) = (self.execute(path), self.error(), &self.case);
@@ -178,11 +223,7 @@ impl Store {
             }
         }
         if case.has_extras {
-            let version = path
-                .split('/')
-                .nth(2)
-                .and_then(|key| self.entries.get(key))
-                .map(|entry| entry.version);
+            let version = self.entry_of(path).map(|entry| entry.version);
             fields.extend([
                 (ID, json!(format!("{:x}", self.random.below(u64::MAX)))),
                 (VERSION, json!(version)),
@@ -208,38 +249,42 @@ pub fn main(seed: u64, arguments: &[String]) -> io::Result<()> {
         late: Vec::new(),
         case,
     }));
-    for stream in TcpListener::bind(listen)?.incoming().flatten() {
-        stream.set_nodelay(true)?;
-        let store = Arc::clone(&store);
-        std::thread::spawn(move || match protocol {
-            Protocol::Http => serve_http(&store, &stream),
-            Protocol::Grpc => serve_grpc(&store, stream),
-            Protocol::Text => serve_text(&store, &stream),
-        });
-    }
-    Ok(())
-}
-
-fn serve_text(store: &Mutex<Store>, mut stream: &TcpStream) -> io::Result<()> {
-    for line in BufReader::new(stream).lines() {
-        let response = store.lock().expect("no panic").line(&line?) + "\n";
-        stream.write_all(response.as_bytes())?;
-    }
-    Ok(())
-}
-
-fn serve_http(store: &Mutex<Store>, mut stream: &TcpStream) -> io::Result<()> {
-    let mut reader = BufReader::new(stream);
-    while let Some((path, _)) = read_request(&mut reader) {
-        let mut store = store.lock().expect("no panic");
-        let (status, fields) = match store.fields(&path) {
-            Ok(fields) => (200, fields),
-            Err(message) => (404, [(MESSAGE, json!(message))].into()),
+    Port::bind(listen)?.serve(move |stream| {
+        // An error only ends the connection.
+        let _ = match (protocol, stream) {
+            (Protocol::Http, stream) => serve_http(&store, &stream),
+            (Protocol::Grpc, os::Stream::Real(stream)) => serve_grpc(&store, stream),
+            (Protocol::Grpc, stream) => serve_lines(&store, &stream, Store::message),
+            (Protocol::Text, stream) => serve_lines(&store, &stream, Store::line),
         };
-        let named = fields
-            .into_iter()
-            .map(|(number, value)| (store.case.names[number - 1].clone(), value));
-        let body = Value::from(Map::from_iter(named)).to_string();
+    })
+}
+
+/// Locks the store for a request, at its speed.
+fn serve<T>(store: &Mutex<Store>, respond: impl FnOnce(&mut Store) -> T) -> T {
+    let speed = store.lock().expect("no panic").case.speed;
+    speed.serve(|| respond(&mut store.lock().expect("no panic")))
+}
+
+fn serve_lines(
+    store: &Mutex<Store>,
+    mut stream: &os::Stream,
+    respond: fn(&mut Store, &str) -> String,
+) -> io::Result<()> {
+    for line in BufReader::new(stream).lines() {
+        let line = line?;
+        stream.write_all((serve(store, |store| respond(store, &line)) + "\n").as_bytes())?;
+    }
+    Ok(())
+}
+
+fn serve_http(store: &Mutex<Store>, mut stream: &os::Stream) -> io::Result<()> {
+    let mut reader = BufReader::new(stream);
+    while let Some(Message { path, .. }) = read_request(&mut reader) {
+        let (status, body) = serve(store, |store| match store.fields(&path) {
+            Ok(fields) => (200, store.document(fields)),
+            Err(message) => (404, store.document([(MESSAGE, json!(message))].into())),
+        });
         stream.write_all(
             format!(
                 "HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}",
@@ -290,10 +335,9 @@ fn serve_grpc(store: &Arc<Mutex<Store>>, stream: TcpStream) -> io::Result<()> {
                         .flow_control()
                         .release_capacity(data.len())
                         .ok()?;
-                    let fields = store
-                        .lock()
-                        .expect("no panic")
-                        .fields(str::from_utf8(&data[BEFORE_PATH..]).ok()?);
+                    let fields = str::from_utf8(&data[BEFORE_PATH..])
+                        .map(|path| serve(&store, |store| store.fields(path)))
+                        .ok()?;
                     let mut response = respond.send_response(http::Response::new(()), false).ok()?;
                     let mut trailers = http::HeaderMap::new();
                     trailers.insert("grpc-status", if fields.is_ok() { 0 } else { 5 }.into());

@@ -2,12 +2,10 @@
 
 pub mod server;
 
-use std::fs;
-
 use libtest_mimic::{Failed, Trial};
 
-use crate::files::RUNS;
-use crate::run::{self, OUTPUT};
+use crate::folder::{Folder, Mode, OUTPUT, RUNS};
+use crate::programs::SERVICE;
 use crate::size::size;
 use server::Method;
 
@@ -100,12 +98,8 @@ fn expect(seed: u64, options: &str, exit: i32, text: &str) -> Result<(), Failed>
 
 /// Runs a test until it has the exit code, with `text` in its output or its verdict.
 fn expect_with(tables: &str, seed: u64, options: &str, exit: i32, text: &str) -> Result<(), Failed> {
-    let folder = tempfile::Builder::new().prefix("perjury-service-").tempdir()?;
-    let program = format!(
-        "'{}' {} {seed}",
-        std::env::current_exe()?.display(),
-        crate::SERVICE
-    );
+    let mut folder = Folder::new(Mode::Processes, "service")?;
+    let program = folder.program(SERVICE, seed)?;
     let mut file = [FILE, tables].concat().replace("PROGRAM", &program);
     if has_model(seed) {
         file = file
@@ -119,21 +113,20 @@ fn expect_with(tables: &str, seed: u64, options: &str, exit: i32, text: &str) ->
             .replace("idempotent = \"add\"", "")
             .replace("request_id", "value");
     }
-    fs::write(folder.path().join("service.toml"), file)?;
+    folder.write("service.toml", file)?;
     for attempt in 0..MAX_TRIES {
         let line = format!(
             "test --system ./service.toml --rate 80 {options} --seed {}",
             seed * MAX_TRIES + attempt
         );
-        let code = run::run_line(folder.path(), &line)?;
-        let shows =
-            |name: &str| fs::read_to_string(folder.path().join(name)).is_ok_and(|all| all.contains(text));
+        let code = folder.run(&line)?;
+        let shows = |name: &str| folder.read(name).contains(text);
         if code == Some(exit) && (shows(OUTPUT) || shows(&format!("{RUNS}/latest/verdict.json"))) {
             return Ok(());
         } else if !matches!(code, Some(0 | 2)) {
             break;
         }
     }
-    let output = fs::read_to_string(folder.path().join(OUTPUT))?;
+    let output = folder.read(OUTPUT);
     Err(format!("expected exit code {exit} and {text:?} with {options}:\n{output}").into())
 }

@@ -6,16 +6,18 @@
 pub mod store;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
-use std::{fmt, fs, io};
+use std::{fmt, io};
 
-use libtest_mimic::{Completion, Failed, Trial};
+use libtest_mimic::{Completion, Trial};
 use perjury_inject::host::allowed;
 use serde::{Deserialize, Serialize};
 
+use crate::campaign::{Campaign, Cases};
+use crate::folder::{Folder, Mode, OUTPUT};
+use crate::outcome::{Outcome, Scenario, Truth, Verdict};
+use crate::programs::SWEPT_NODE;
 use crate::random::{Random, Stream};
-use crate::run::{self, OUTPUT, run_line};
 use crate::size::size;
 
 /// A busy machine can leave a correct store without a verdict.
@@ -129,20 +131,12 @@ impl Setting {
     /// Runs the command in a new folder, and returns that with the exit code.
     fn run(
         self,
+        mode: Mode,
         seed: u64,
         order: Option<(Misbehaviour, Trigger)>,
-    ) -> io::Result<(tempfile::TempDir, Option<i32>)> {
-        let folder = tempfile::Builder::new()
-            .prefix(&format!("perjury-sweep-{seed}-"))
-            .disable_cleanup(std::env::var_os("CONFORMANCE_KEEP").is_some())
-            .tempdir()?;
-        let path = folder.path();
-        let program = format!(
-            "'{}' {} 0 '{}'",
-            std::env::current_exe()?.display(),
-            crate::SWEPT_NODE,
-            path.display()
-        );
+    ) -> io::Result<(Folder, Option<i32>)> {
+        let mut folder = Folder::new(mode, &format!("sweep-{seed}"))?;
+        let program = format!("{} '{}'", folder.program(SWEPT_NODE, 0)?, folder.path().display());
         let (file, workload) = match self.system {
             "cluster" => (CLUSTER.to_owned(), "register"),
             "service" => (SERVICE.to_owned(), "set"),
@@ -151,34 +145,34 @@ impl Setting {
                 "guests",
             ),
         };
-        fs::write(path.join("store.toml"), file.replace("PROGRAM", &program))?;
-        fs::write(path.join("regression.json"), REGRESSION)?;
-        fs::write(path.join(store::ORDER), serde_json::to_vec(&order)?)?;
+        folder.write("store.toml", file.replace("PROGRAM", &program))?;
+        folder.write("regression.json", REGRESSION)?;
+        folder.write(store::ORDER, serde_json::to_vec(&order)?)?;
         let line = self
             .command
             .replace("OPTIONS", OPTIONS)
             .replace("WORKLOAD", workload);
-        let code = run_line(path, &format!("{line} --seed {seed}"))?;
+        let code = folder.run(&format!("{line} --seed {seed}"))?;
         Ok((folder, code))
     }
 
     /// Measures it once. A correct store has to pass.
-    fn life(self) -> Result<Life, String> {
+    fn life(self, mode: Mode) -> Result<Life, String> {
         type Measurement = Arc<OnceLock<Result<Life, String>>>;
-        static LIVES: LazyLock<Mutex<BTreeMap<Setting, Measurement>>> = LazyLock::new(Mutex::default);
-        let life = Arc::clone(LIVES.lock().expect("no panic").entry(self).or_default());
+        static LIVES: LazyLock<Mutex<BTreeMap<(Setting, Mode), Measurement>>> = LazyLock::new(Mutex::default);
+        let life = Arc::clone(LIVES.lock().expect("no panic").entry((self, mode)).or_default());
         let measure = || {
             for seed in 1..=MAX_TRIES {
-                let (folder, code) = self.run(seed, None).map_err(|error| error.to_string())?;
+                let (folder, code) = self.run(mode, seed, None).map_err(|error| error.to_string())?;
                 let [requests, starts] =
-                    [store::REQUESTS, store::STARTS].map(|name| read(folder.path(), name).len() as u64);
+                    [store::REQUESTS, store::STARTS].map(|name| folder.read(name).len() as u64);
                 match code {
                     Some(0) => return Ok(Life { requests, starts }),
                     Some(2) if seed < MAX_TRIES => {}
                     _ => {
                         return Err(format!(
                             "a correct store got the exit code {code:?}:\n{}",
-                            read(&folder.keep(), OUTPUT)
+                            folder.read(OUTPUT)
                         ));
                     }
                 }
@@ -189,26 +183,51 @@ impl Setting {
     }
 }
 
-fn read(folder: &Path, name: &str) -> String {
-    fs::read_to_string(folder.join(name)).unwrap_or_default()
+/// A command and a system. The seed chooses the misbehaviour.
+pub struct Case {
+    seed: u64,
+    setting: Setting,
+}
+
+impl Case {
+    pub fn generate(seed: u64) -> Self {
+        let setting = Setting {
+            command: COMMANDS[seed as usize % COMMANDS.len()],
+            system: SYSTEMS[seed as usize % SYSTEMS.len()],
+        };
+        Case { seed, setting }
+    }
+
+    /// A simulation has only the command `test`, so each seed gets that.
+    pub fn of_test(seed: u64) -> Self {
+        let mut case = Self::generate(seed);
+        case.setting.command = COMMANDS[0];
+        case
+    }
+
+    pub fn into_trial(self) -> Trial {
+        Trial::ignorable_test(self.to_string(), move || {
+            match allowed::disks().and_then(|()| allowed::system_calls()) {
+                Err(reason) if self.setting.has_images() => Ok(Completion::ignored_with(reason)),
+                _ => {
+                    let cases: Cases = vec![Box::new(self)];
+                    Campaign::run(&cases, Mode::Processes)?.check_verdicts()?;
+                    Ok(Completion::Completed)
+                }
+            }
+        })
+    }
+}
+
+impl fmt::Display for Case {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "sweep {}: {}", self.seed, self.setting)
+    }
 }
 
 /// Seeds that have each command once, or at the full size once for each system.
 pub fn quick_seeds() -> impl Iterator<Item = u64> {
     0..(COMMANDS.len() * size(1, SYSTEMS.len())) as u64
-}
-
-pub fn trial(seed: u64) -> Trial {
-    let setting = Setting {
-        command: COMMANDS[seed as usize % COMMANDS.len()],
-        system: SYSTEMS[seed as usize % SYSTEMS.len()],
-    };
-    Trial::ignorable_test(format!("sweep {seed}: {setting}"), move || match allowed::disks()
-        .and_then(|()| allowed::system_calls())
-    {
-        Err(reason) if setting.has_images() => Ok(Completion::ignored_with(reason)),
-        _ => sweep(seed, setting).map(|()| Completion::Completed),
-    })
 }
 
 /// Short phases are at either end of a run, so those get half of the requests.
@@ -226,33 +245,36 @@ fn choose(seed: u64, life: Life) -> (Misbehaviour, Trigger) {
     (misbehaviour, trigger)
 }
 
-fn sweep(seed: u64, setting: Setting) -> Result<(), Failed> {
-    let order @ (misbehaviour, trigger) = choose(seed, setting.life()?);
-    let (folder, code) = setting.run(seed, Some(order))?;
-    let [witnesses, output] = [store::WITNESSES, OUTPUT].map(|name| read(folder.path(), name));
-    let mut allowed = output
-        .lines()
-        .filter(|line| line.trim_start().to_lowercase().starts_with("allowed "));
-    let is_allowed = match misbehaviour {
-        Misbehaviour::Crashes => allowed.any(|line| line.contains(store::LAST_WORDS)),
-        Misbehaviour::FailsForGood => allowed.any(|line| line.contains("counts as a follower")),
-        Misbehaviour::Invents | Misbehaviour::Forgets => false,
-    };
-    let witness = witnesses.lines().next();
-    let result = format!("{misbehaviour:?} at {trigger:?}, witness {witness:?}, exit code {code:?}");
-    println!("sweep {seed}: {setting}: {result}");
-    match (code, witness) {
-        (Some(0), Some(_)) if !is_allowed => {}
-        // A kill can come between a wrong response and its witness, but not in a crash.
-        (Some(1), None) if misbehaviour == Misbehaviour::Crashes => {}
-        (Some(0 | 1 | 2 | 255), _) => return Ok(()),
-        _ => {}
+impl Scenario for Case {
+    fn seed(&self) -> u64 {
+        self.seed
     }
-    let (output, program) = (folder.keep().join(OUTPUT), run::perjury());
-    Err(format!(
-        "{result}\n  output   {}\n  repeat   CONFORMANCE_MATCH=sweep .ci/conformance {} {seed} 1",
-        output.display(),
-        program.display()
-    )
-    .into())
+
+    fn run(&self, mode: Mode) -> io::Result<Outcome> {
+        let order @ (misbehaviour, _) = choose(self.seed, self.setting.life(mode).map_err(io::Error::other)?);
+        let (folder, code) = self.setting.run(mode, self.seed, Some(order))?;
+        let [witnesses, output] = [store::WITNESSES, OUTPUT].map(|name| folder.read(name));
+        let mut allowed = output
+            .lines()
+            .filter(|line| line.trim_start().to_lowercase().starts_with("allowed "));
+        let is_allowed = match misbehaviour {
+            Misbehaviour::Crashes => allowed.any(|line| line.contains(store::LAST_WORDS)),
+            Misbehaviour::FailsForGood => allowed.any(|line| line.contains("counts as a follower")),
+            Misbehaviour::Invents | Misbehaviour::Forgets => false,
+        };
+        let witness = witnesses.lines().next();
+        let truth = match witness {
+            Some(_) if !is_allowed => Truth::Violated,
+            // A kill can come between a wrong response and its witness, but not in a crash.
+            None if misbehaviour == Misbehaviour::Crashes => Truth::Legal,
+            _ => Truth::Unproven,
+        };
+        let outcome = Outcome {
+            // A failure outside the history may keep the test from running.
+            is_disturbed: true,
+            witness: witness.map(|line| format!("{order:?}: {line}")),
+            ..Outcome::of(truth, Verdict::of_exit_code(code), code)
+        };
+        Ok(outcome.close(folder))
+    }
 }

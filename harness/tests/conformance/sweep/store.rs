@@ -4,15 +4,16 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Seek, Write as _};
-use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use perjury_runtime::Instant;
 use serde_json::{Value, json};
 
 use super::{Misbehaviour, Trigger};
-use crate::node::read_request;
+use crate::node::{Message, read_request};
+use crate::os::{self, Port, Stream};
 
 /// The store's own records. Perjury does not take files with this prefix for a node's data.
 pub const REQUESTS: &str = "perjury-requests";
@@ -33,7 +34,7 @@ const IN_FLIGHT: usize = 20;
 struct Entry {
     value: Value,
     /// When it was first acknowledged, and on which connection. `None` if that was long before this start.
-    acknowledged: Option<(Instant, u16)>,
+    acknowledged: Option<(Instant, usize)>,
 }
 
 struct Process {
@@ -68,7 +69,7 @@ impl State {
     }
 
     /// Applies `/write/KEY/VALUE`, or adds the value to a set. Both are idempotent.
-    fn apply(&mut self, path: &str, acknowledged: Option<(Instant, u16)>) -> Option<()> {
+    fn apply(&mut self, path: &str, acknowledged: Option<(Instant, usize)>) -> Option<()> {
         let ["", verb, key, value] = Vec::from_iter(path.split('/'))[..] else {
             return None;
         };
@@ -110,9 +111,9 @@ pub fn main(arguments: &[String]) -> io::Result<()> {
             may_be_unacknowledged.then(|| (Instant::now() + Duration::from_secs(3_600), 0)),
         );
     }
-    state.log.sync_all()?;
-    File::open(&data)?.sync_all()?;
-    let process = &Process {
+    os::sync(&state.log)?;
+    os::sync(&File::open(&data)?)?;
+    let process = Process {
         truth,
         data,
         order,
@@ -120,13 +121,7 @@ pub fn main(arguments: &[String]) -> io::Result<()> {
         state: Mutex::new(state),
     };
     process.crash_if_due()?;
-    let listener = TcpListener::bind(listen)?;
-    std::thread::scope(|scope| {
-        for stream in listener.incoming().flatten() {
-            scope.spawn(move || process.serve(&stream));
-        }
-    });
-    Ok(())
+    Port::bind(listen)?.serve(move |stream| drop(process.serve(&stream)))
 }
 
 impl Process {
@@ -141,16 +136,16 @@ impl Process {
 
     fn crash_if_due(&self) -> io::Result<()> {
         if self.misbehaviour() == Some(Misbehaviour::Crashes) {
-            eprintln!("{LAST_WORDS}");
+            os::log(LAST_WORDS);
             record(&self.truth, WITNESSES, "crashed\n")?;
-            std::process::exit(2);
+            os::exit(2);
         }
         Ok(())
     }
 
-    fn serve(&self, mut stream: &TcpStream) -> io::Result<()> {
-        let (mut reader, port) = (BufReader::new(stream), stream.peer_addr()?.port());
-        while let Some((path, _)) = read_request(&mut reader) {
+    fn serve(&self, mut stream: &Stream) -> io::Result<()> {
+        let (mut reader, port) = (BufReader::new(stream), stream.id()?);
+        while let Some(Message { path, .. }) = read_request(&mut reader) {
             let number = record(&self.truth, REQUESTS, ".")?;
             if self
                 .order
@@ -173,12 +168,12 @@ impl Process {
     }
 
     /// The status, the body, and whether they are wrong.
-    fn respond(&self, path: &str, port: u16) -> io::Result<(u16, String, bool)> {
+    fn respond(&self, path: &str, port: usize) -> io::Result<(u16, String, bool)> {
         let (misbehaviour, broken) = (self.misbehaviour(), self.data.join("broken"));
         let [verb, key] = [1, 2].map(|index| path.split('/').nth(index).unwrap_or_default());
         if misbehaviour == Some(Misbehaviour::FailsForGood) && !broken.exists() {
-            File::create(&broken)?.sync_all()?;
-            File::open(&self.data)?.sync_all()?;
+            os::sync(&File::create(&broken)?)?;
+            os::sync(&File::open(&self.data)?)?;
         }
         let is_read = matches!(verb, "read" | "members");
         if broken.exists() {
@@ -201,7 +196,7 @@ impl Process {
         if !is_read {
             // The line break ends a record that a crash has torn.
             state.log.write_all(format!("\n{path};").as_bytes())?;
-            state.log.sync_data()?;
+            os::sync(&state.log)?;
             state.apply(path, Some((Instant::now(), port)));
             return Ok((200, String::new(), false));
         }
@@ -220,7 +215,7 @@ impl Process {
 }
 
 fn forward(store: &str, path: &str) -> Option<(u16, String)> {
-    let mut stream = TcpStream::connect(store).ok()?;
+    let mut stream = &Stream::connect(store).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(2))).ok()?;
     stream
         .write_all(format!("POST {path} HTTP/1.1\r\n\r\n").as_bytes())

@@ -288,7 +288,7 @@ fn to_reply(
 }
 
 /// A response with the status OK.
-pub(crate) fn message_reply(json: Json) -> Reply {
+pub fn message_reply(json: Json) -> Reply {
     Reply {
         code: "OK".into(),
         format: Format::Message,
@@ -308,7 +308,7 @@ fn stream_reply(messages: Vec<Json>) -> Reply {
 }
 
 /// A response with another status.
-pub(crate) fn error_reply(code: &str, message: &str) -> Reply {
+pub fn error_reply(code: &str, message: &str) -> Reply {
     Reply {
         kind: match code {
             // Some services also use it when they have no leader.

@@ -296,15 +296,21 @@ async fn read_response(response: reqwest::Response, listen_until: Option<Instant
         Some(until) => read_stream(response, until.max(Instant::now() + LEAST_LISTENING)).await,
         None => response.text().await,
     };
-    let text = match body {
-        Ok(text) => text,
-        Err(error) => return Exchange::Unknown(innermost_reason(&error)),
-    };
+    body.map_err(|error| innermost_reason(&error))
+        .and_then(|text| complete_reply(status.as_u16(), headers, text, framed))
+        .map_or_else(Exchange::Unknown, Exchange::Answered)
+}
+
+/// A response whose body has ended. Unless it is `framed`, it ended with the connection.
+///
+/// # Errors
+/// If it is visibly truncated.
+pub fn complete_reply(status: u16, headers: Headers, text: String, framed: bool) -> Result<Reply, String> {
     if !framed && json::is_truncated(&text) {
-        return Exchange::Unknown("the connection closed in the middle of the body".to_owned());
+        return Err("the connection closed in the middle of the body".to_owned());
     }
-    let reply = reply(status.as_u16(), text);
-    Exchange::Answered(Reply {
+    let reply = reply(status, text);
+    Ok(Reply {
         unframed: !framed && !reply.json.is_object() && !reply.json.is_array(),
         headers,
         ..reply

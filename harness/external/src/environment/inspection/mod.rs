@@ -9,9 +9,9 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 use std::process::Command;
-use std::time::Instant;
 
 use perjury_engine::event_loop::Inbox;
+use perjury_runtime::Instant;
 use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, Exit, LogReport, MAX_SIGNATURES, NodeOutput};
 
 use super::drivers::Drivers;

@@ -1,11 +1,12 @@
 //! `[fault.NAME]`: runs `do`, and later `undo`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minijinja::context;
 use perjury_inject::host::disk::recording;
 use perjury_nemesis::Node;
 use perjury_runner::{FaultEffect, Input};
+use perjury_runtime::{Instant, thread};
 use perjury_workloads::{Gap, GapKind};
 
 use super::steps::{LineError, Steps};
@@ -108,7 +109,7 @@ impl Defined {
             {
                 return Ok(Some(error));
             }
-            std::thread::sleep(RETRY_PAUSE);
+            thread::sleep(RETRY_PAUSE);
         }
     }
 
@@ -169,7 +170,7 @@ fn killed_daemons(steps: &Steps) -> Result<u64, String> {
 
 impl Procedure for Defined {
     fn inject(&mut self, steps: &Steps) -> Outcome {
-        std::thread::sleep(steps.call(|cluster| cluster.programs.failpoints.note_action())?);
+        thread::sleep(steps.call(|cluster| cluster.programs.failpoints.note_action())?);
         let (node, index) = (
             self.node,
             steps.program_of(self.node, self.table.role.as_deref())?,

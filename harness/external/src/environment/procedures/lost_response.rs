@@ -18,9 +18,7 @@ impl LoseResponses {
                 .relay
                 .as_mut()
                 .ok_or("the clients do not connect through the relay")?;
-            relay
-                .lose(node, percent)
-                .map_err(|error| format!("the relay: {error}"))
+            relay(node, percent).map_err(|error| format!("the relay: {error}"))
         })?
     }
 }

@@ -4,12 +4,13 @@
 //! if its request failed, and no other change begins. A removed node keeps running with its data.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 use perjury_nemesis::Node;
 use perjury_runner::FaultEffect;
+use perjury_runtime::{Instant, thread};
 use serde_json::Value as Json;
 
 use super::steps::Steps;
@@ -242,7 +243,7 @@ impl Removal {
                     .unwrap_or_else(|| views.describe_disagreement()));
             }
             sent = sent.or_else(|_| self.request(steps, &leave, &views, true));
-            std::thread::sleep(RETRY_PAUSE);
+            thread::sleep(RETRY_PAUSE);
         }
     }
 
@@ -383,7 +384,7 @@ impl Procedure for Removal {
                         .err()
                         .unwrap_or_else(|| format!("{node} is not ready, or is not listed as a member")));
                 }
-                _ => std::thread::sleep(RETRY_PAUSE),
+                _ => thread::sleep(RETRY_PAUSE),
             }
         }
         steps.end_excuse(node)?;

@@ -13,11 +13,12 @@ mod steps;
 mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::sync::mpsc::{self, Sender};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use perjury_nemesis::{DiskFault, ExternalFault, Node, ResolvedFault};
 use perjury_runner::{FaultEffect, Input};
+use perjury_runtime::mpsc::{self, Sender};
+use perjury_runtime::thread;
 
 use super::ExternalCluster;
 pub(super) use data_checks::RunningChecks;
@@ -33,6 +34,9 @@ trait Procedure: Send {
     /// It is also called after `inject` has failed, and again if it fails itself.
     fn heal(&mut self, steps: &Steps) -> Outcome;
 }
+
+/// Each step of a procedure runs on a new thread.
+type SharedProcedure = Arc<Mutex<Box<dyn Procedure>>>;
 
 /// The procedures that are under way.
 #[derive(Debug, Default)]
@@ -111,7 +115,7 @@ impl ExternalCluster {
         let nodes = fault.nodes().into_iter().flatten();
         let is_shared = self.hits_shared_disk(fault);
         let procedures: Vec<_> = nodes
-            .filter_map(|node| build(*node))
+            .filter_map(|node| Some(Arc::new(Mutex::new(build(*node)?))))
             .take(if is_shared { 1 } else { usize::MAX })
             .collect();
         if procedures.is_empty() {
@@ -139,7 +143,7 @@ impl ExternalCluster {
         );
         let mut steps = Steps::new(id, self.event_sender.clone(), Arc::clone(&self.system_file));
         steps.spans_all_nodes = is_shared;
-        std::thread::spawn(move || run(id, procedures, &steps, &heal_requests));
+        thread::spawn(move || run(id, procedures, &steps, &heal_requests));
         true
     }
 
@@ -156,11 +160,11 @@ impl ExternalCluster {
 /// Injects a fault into all its nodes, and heals it when that is asked for.
 fn run(
     id: u32,
-    mut procedures: Vec<Box<dyn Procedure>>,
+    mut procedures: Vec<SharedProcedure>,
     steps: &Steps,
     heal_requests: &mpsc::Receiver<()>,
 ) -> Result<(), String> {
-    let injected = at_once(&mut procedures, |procedure| procedure.inject(steps));
+    let injected = at_once(&procedures, steps, |procedure, steps| procedure.inject(steps));
     // It has failed only if it failed everywhere.
     let result = match injected.iter().all(Result::is_err) {
         true => combine(injected),
@@ -176,7 +180,7 @@ fn run(
         cluster.faults.done.push(Input::Injected { id, result });
     })?;
     while !procedures.is_empty() && heal_requests.recv().is_ok() {
-        let healed = at_once(&mut procedures, |procedure| procedure.heal(steps));
+        let healed = at_once(&procedures, steps, |procedure, steps| procedure.heal(steps));
         let mut outcomes = healed.iter();
         procedures.retain(|_| outcomes.next().is_some_and(Result::is_err));
         steps.call(move |cluster| {
@@ -191,23 +195,29 @@ fn run(
 }
 
 fn at_once(
-    procedures: &mut [Box<dyn Procedure>],
-    step: impl Fn(&mut dyn Procedure) -> Outcome + Sync,
+    procedures: &[SharedProcedure],
+    steps: &Steps,
+    step: fn(&mut dyn Procedure, &Steps) -> Outcome,
 ) -> Vec<Outcome> {
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = procedures
-            .iter_mut()
-            .map(|procedure| scope.spawn(|| step(&mut **procedure)))
-            .collect();
-        threads
-            .into_iter()
-            .map(|thread| {
-                thread
-                    .join()
-                    .unwrap_or_else(|_| Err("the fault's thread panicked".to_owned()))
-            })
-            .collect()
-    })
+    let start = |procedure: &SharedProcedure| {
+        let (procedure, steps) = (Arc::clone(procedure), steps.clone());
+        // One that has panicked is still healed.
+        thread::spawn(move || {
+            step(
+                &mut **procedure.lock().unwrap_or_else(PoisonError::into_inner),
+                &steps,
+            )
+        })
+    };
+    let threads = Vec::from_iter(procedures.iter().map(start));
+    threads
+        .into_iter()
+        .map(|thread| {
+            thread
+                .join()
+                .unwrap_or_else(|_| Err("the fault's thread panicked".to_owned()))
+        })
+        .collect()
 }
 
 fn combine(outcomes: Vec<Outcome>) -> Outcome {

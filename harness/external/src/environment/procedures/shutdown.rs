@@ -1,11 +1,10 @@
 //! Stops a node with SIGTERM, for graceful restarts and upgrades.
 
-use std::time::Instant;
-
 use perjury_inject::host::supervisor::SupervisorCommand;
 use perjury_nemesis::Node;
 use perjury_nemesis::faults::graceful_restart::SHUTDOWN_LIMIT;
 use perjury_runner::FaultEffect;
+use perjury_runtime::Instant;
 
 use super::steps::Steps;
 use super::{ExternalCluster, Outcome, Procedure};

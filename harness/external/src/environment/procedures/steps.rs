@@ -1,13 +1,14 @@
 //! The steps that procedures are made of. Each blocks the procedure's thread, never the event loop.
 
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minijinja::{Value, context};
 use perjury_inject::host::supervisor::{LostWrites, Tail};
 use perjury_nemesis::Node;
 use perjury_runner::Input;
+use perjury_runtime::mpsc::{self, RecvTimeoutError, Sender};
+use perjury_runtime::{Instant, thread};
 use perjury_verdict::DiskConflictKind;
 use perjury_workloads::Gap;
 
@@ -105,7 +106,7 @@ impl Steps {
             if began.elapsed() >= limit {
                 return Ok(false);
             }
-            std::thread::sleep(growing_pause(began, POLL_INTERVAL));
+            thread::sleep(growing_pause(began, POLL_INTERVAL));
         }
         Ok(true)
     }
@@ -125,7 +126,7 @@ impl Steps {
     pub fn sleep_until_healing(&self, time: Duration) -> Result<(), String> {
         let began = Instant::now();
         while began.elapsed() < time && !self.is_healing()? {
-            std::thread::sleep(time.saturating_sub(began.elapsed()).min(POLL_INTERVAL));
+            thread::sleep(time.saturating_sub(began.elapsed()).min(POLL_INTERVAL));
         }
         Ok(())
     }
@@ -316,7 +317,7 @@ impl Steps {
                 if self.listens(index, &port)? {
                     break;
                 }
-                std::thread::sleep(POLL_INTERVAL);
+                thread::sleep(POLL_INTERVAL);
             }
         }
         Ok(())

@@ -1,8 +1,9 @@
 //! `integrity`: the system's own check of a node's data, after its restarts, at the end, and optionally under load.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_runner::Phase;
+use perjury_runtime::{Instant, thread};
 use perjury_verdict::data::{CheckOutput, Integrity, IntegrityCheck, IntegrityResult, Occasion, Query};
 
 use super::{POLL_INTERVAL, Steps, Subject, meaning};
@@ -165,7 +166,7 @@ pub(super) fn watch(
             {
                 match concludes(subject, Occasion::Restart) {
                     true => *checked = period.start,
-                    false => std::thread::sleep(steps.recovery_pause(RETRY_PAUSE)),
+                    false => thread::sleep(steps.recovery_pause(RETRY_PAUSE)),
                 }
             }
         }
@@ -180,7 +181,7 @@ pub(super) fn watch(
         if checked_starts.iter().all(|start| *start > 1) {
             let _ = steps.call(|cluster| cluster.data_checks.has_checked_all = true);
         }
-        std::thread::sleep(steps.recovery_pause(longest));
+        thread::sleep(steps.recovery_pause(longest));
     }
     let is_undamaged = |subject: &&Subject| {
         let index = subject.index;
@@ -198,7 +199,7 @@ pub(super) fn watch(
         if open.is_empty() || Instant::now() >= deadline {
             break;
         }
-        std::thread::sleep(steps.recovery_pause(RETRY_PAUSE));
+        thread::sleep(steps.recovery_pause(RETRY_PAUSE));
     }
     Integrity {
         nodes: subjects

@@ -8,11 +8,12 @@ mod replicas;
 mod subject;
 
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_engine::StartError;
 use perjury_runner::{Failure, FinishedTest, Input, Phase};
+use perjury_runtime::Instant;
+use perjury_runtime::thread::{self, JoinHandle};
 use perjury_verdict::data::{DataChecks, Integrity, IntegrityCheck, ReplicaSet};
 
 use super::Steps;

@@ -1,8 +1,9 @@
 //! `replica_state`: reads what the replicas hold after all faults are healed.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_runner::Phase;
+use perjury_runtime::Instant;
 use perjury_verdict::data::{ReplicaSet, Round};
 
 use super::{POLL_INTERVAL, Steps, Subject, meaning};

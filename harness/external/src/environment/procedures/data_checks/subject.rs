@@ -1,8 +1,9 @@
 //! Sends the request of a check, and records who responded.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use perjury_runtime::Instant;
 use perjury_verdict::data::Query;
 
 use super::Steps;

@@ -3,14 +3,15 @@
 mod site;
 
 use std::collections::BTreeSet;
-use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_inject::host::failpoints::Action;
 use perjury_inject::host::supervisor::{LostWrites, Tail};
 use perjury_nemesis::faults::failpoint::{During, Effect, Failpoint, Names};
 use perjury_nemesis::{Node, list_nodes};
 use perjury_runner::FaultEffect;
+use perjury_runtime::Instant;
+use perjury_runtime::thread::{self, JoinHandle};
 
 use super::{Outcome, Procedure, Steps};
 use site::{Armed, Site};
@@ -287,7 +288,7 @@ fn start_all(steps: &Steps, nodes: &[Node], gives_up: impl Fn() -> bool + Sync) 
         None => steps.start_until(node, &gives_up),
     };
     let nodes: BTreeSet<Node> = nodes.iter().copied().collect();
-    thread::scope(|scope| {
+    std::thread::scope(|scope| {
         let threads: Vec<_> = nodes
             .into_iter()
             .map(|node| scope.spawn(move || start(node)))

@@ -1,12 +1,13 @@
 //! Surveys the failpoints of one node, and arms triggers there.
 
-use std::sync::mpsc::Receiver;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use perjury_inject::host::failpoints::{Action, Trigger};
 use perjury_inject::host::supervisor::SupervisorCommand;
 use perjury_nemesis::faults::failpoint::{Effect, Failpoint};
 use perjury_nemesis::{Node, stream};
+use perjury_runtime::mpsc::Receiver;
+use perjury_runtime::{Instant, thread};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use regex::RegexSet;
@@ -137,7 +138,7 @@ impl Site {
         // It ends when few new points arrive, which takes longer on a busy machine.
         let mut before = 0;
         while since.elapsed() < SURVEY_LIMIT {
-            std::thread::sleep(POLL_INTERVAL);
+            thread::sleep(POLL_INTERVAL);
             let count = self.failpoints.count_passed(&self.programs, since);
             if count * 10 < before * 11 {
                 break;
@@ -191,7 +192,7 @@ impl Site {
         if points.is_empty() {
             // This run of it only shows its points.
             self.survey()?;
-            std::thread::sleep(RARE_WAIT);
+            thread::sleep(RARE_WAIT);
         }
         self.await_any(points, RARE_WAIT)
     }
@@ -241,7 +242,7 @@ impl Site {
                 points = self.fault.at.to_vec();
             }
             if points.is_empty() {
-                std::thread::sleep(POLL_INTERVAL);
+                thread::sleep(POLL_INTERVAL);
             } else if let Some(armed) = self.await_any(points.clone(), REQUEST_WAIT)? {
                 return Ok(Some(armed));
             }
@@ -263,7 +264,7 @@ impl Site {
             };
             hit.extend(armed.point.take());
             drop(armed);
-            std::thread::sleep(REQUEST_GAP);
+            thread::sleep(REQUEST_GAP);
         }
         Ok(hit)
     }
@@ -303,7 +304,7 @@ impl Site {
                 .into_iter()
                 .chain(take(&mut frequent, 1, &mut self.rng));
             if let Some(mut armed) = self.await_any(next.chain(rare.clone()).collect(), FREQUENT_WAIT)? {
-                std::thread::sleep(Duration::from_millis(self.fault.hold_ms));
+                thread::sleep(Duration::from_millis(self.fault.hold_ms));
                 rare.retain(|point| Some(point) != armed.point.as_ref());
                 held.extend(armed.point.take());
             }

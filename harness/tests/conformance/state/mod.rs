@@ -1,5 +1,9 @@
 //! The store's state machine, with the bugs that concern data. Every node applies the same commands in the same order.
 
+pub mod models;
+mod ranges;
+mod table;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
@@ -18,6 +22,9 @@ const LAG_MS: u64 = 400;
 const BACKLOG_SLOWDOWN: u64 = 6;
 const READ_ONLY_MS: u64 = 1_200;
 const RETENTION_MS: u64 = 1_500;
+
+/// A store with limited room holds one of these numbers of keys. The trial of fresh keys reaches only the first.
+const CAPACITIES: [usize; 2] = [40, 140];
 
 /// One version of a register, element of a list, increment or message.
 #[derive(Clone, Default)]
@@ -49,6 +56,10 @@ pub struct State {
     released: BTreeSet<(String, String)>,
     first_operation_ms: Option<u64>,
     restarted_ms: Option<u64>,
+    /// By request ID.
+    replies: BTreeMap<String, Reply>,
+    correct_table: table::Table,
+    faulty_table: table::Table,
     /// What the last command adds to the journal.
     records: Vec<Record>,
 }
@@ -63,12 +74,26 @@ impl State {
             released: BTreeSet::new(),
             first_operation_ms: None,
             restarted_ms: None,
+            replies: BTreeMap::new(),
+            correct_table: Default::default(),
+            faulty_table: Default::default(),
             records: Vec::new(),
         }
     }
 
     pub fn apply(&mut self, command: &Command) -> (Reply, Vec<Record>) {
-        let reply = self.execute(command);
+        let id = command
+            .request
+            .id
+            .as_ref()
+            .filter(|_| !self.triggers(Bug::IgnoresRequestIds, command));
+        let reply = match id.and_then(|id| self.replies.get(id)) {
+            Some(earlier) => earlier.clone(),
+            None => self.execute(command),
+        };
+        if let Some(id) = id.filter(|_| reply != Reply::Rejected) {
+            self.replies.insert(id.clone(), reply.clone());
+        }
         (reply, std::mem::take(&mut self.records))
     }
 
@@ -76,6 +101,9 @@ impl State {
         let request = &command.request;
         if request.f == RESTART {
             return self.restart(command);
+        }
+        if request.f == "create" {
+            return Reply::Ok(request.key.clone().into());
         }
         if self.first_operation_ms.is_none() && !request.is_probe() && !request.is_read() {
             self.first_operation_ms = Some(command.at_ms);
@@ -93,8 +121,18 @@ impl State {
                 return Reply::Rejected;
             }
         }
+        if self.fails_for_good(command) {
+            self.records.push(Record::Triggered);
+            self.witness(Witness::BrokenNode);
+            return Reply::Corrupt;
+        }
         match &*request.f {
-            "read" | "members" | "scan" => self.read(command),
+            "scan" if self.case.workload == Workload::Scan => self.scan(command),
+            "txn" if self.case.workload == Workload::TxnScan => self.range_txn(command),
+            "delete_range" => self.delete_range(command, &request.argument),
+            "table" => self.table_step(command),
+            "invite" | "buy" => self.take_place(command),
+            "read" | "members" | "scan" | "list" | "stock" => self.read(command),
             "poll" | "watch" => self.poll(command),
             "cas" => self.cas(command),
             "txn" => self.txn(command),
@@ -108,11 +146,8 @@ impl State {
 
     /// Whether the bug affects this command, which the journal then records.
     fn triggers(&mut self, bug: Bug, command: &Command) -> bool {
-        let onset_ms = self
-            .first_operation_ms
-            .map(|first| first + self.case.bug_onset_ms);
         let triggers = self.case.is(bug)
-            && onset_ms.is_some_and(|onset_ms| command.at_ms >= onset_ms)
+            && self.is_after_onset(command)
             && command.random.is_multiple_of(self.case.bug_period)
             && !command.request.avoids_bug
             && (self.case.bug_needs != Some(Load::ColdKeys) || self.is_evicted(&command.request.key))
@@ -121,6 +156,29 @@ impl State {
             self.records.push(Record::Triggered);
         }
         triggers
+    }
+
+    fn is_after_onset(&self, command: &Command) -> bool {
+        self.first_operation_ms
+            .is_some_and(|first| command.at_ms >= first + self.case.bug_onset_ms)
+    }
+
+    fn fails_for_good(&self, command: &Command) -> bool {
+        let request = &command.request;
+        let is_affected = match self.case.bug {
+            Some(Bug::WritesFailForGood) => !request.is_read(),
+            Some(Bug::ReadsFailForGood) => request.is_read() && !request.is_probe(),
+            Some(Bug::NodeFailsForGood) => command.node == self.case.target,
+            _ => false,
+        };
+        is_affected && self.is_after_onset(command)
+    }
+
+    fn has_slot(&self, key: &str) -> bool {
+        let is_new = |key: &str| self.entries.get(key).is_none_or(Vec::is_empty);
+        let used = || self.entries.keys().filter(|key| !is_new(key)).count();
+        let is_full = || self.case.has(Habit::LimitedRoom) && used() >= CAPACITIES[self.case.target % 2];
+        key.starts_with('k') || !self.case.has(Habit::FixedKeys) && !(is_new(key) && is_full())
     }
 
     fn is_evicted(&self, key: &str) -> bool {
@@ -189,6 +247,10 @@ impl State {
 
     fn restart(&mut self, command: &Command) -> Reply {
         self.restarted_ms = Some(command.at_ms);
+        if self.case.is(Bug::ForgetsRequestIds) {
+            self.records.push(Record::Triggered);
+            self.replies.clear();
+        }
         if self.case.is(Bug::LostOnRestart) {
             self.records.push(Record::Triggered);
             let mut lost = Vec::new();
@@ -210,6 +272,9 @@ impl State {
         if self.triggers(Bug::Crash, command) {
             self.witness(Witness::All(vec![request.ended("info")]));
             return Reply::Crash;
+        }
+        if !self.has_slot(&request.key) {
+            return Reply::NoSlot;
         }
         // Clients retry after a rejection. The operation only fails if every attempt is rejected.
         let mut earlier = self.entries_of(&request.key).iter();
@@ -289,16 +354,29 @@ impl State {
     }
 
     /// Records that an operation saw `seen`, or no value, after a later write had replaced it.
-    fn witness_overwritten(&mut self, seen: Option<&Entry>, later: &Entry, operation: Step) {
-        // Any delete may explain a missing value.
-        if self.case.uses(Load::Deletes) && seen.is_none_or(|entry| entry.value.is_null()) {
-            return;
-        }
-        let writes = seen.into_iter().chain([later]).map(|entry| match entry.value {
-            Value::Null => entry.request.returned(None, 1),
+    fn witness_overwritten(&mut self, key: &str, seen: Option<&Entry>, later: &Entry, operation: Step) {
+        let write = |entry: &Entry| match &*entry.request.f {
+            "delete" => entry.request.returned(None, 1),
             _ => entry.request.ended("ok"),
-        });
-        self.witness(Witness::Sequence(writes.chain([operation]).collect()));
+        };
+        match seen.filter(|entry| !entry.value.is_null()) {
+            Some(seen) => self.witness(Witness::Sequence(vec![write(seen), write(later), operation])),
+            None if later.value.is_null() => {}
+            None => self.witness(Witness::MissingKey {
+                key: key.to_owned(),
+                write: write(later).into(),
+                read: operation.into(),
+            }),
+        }
+    }
+
+    /// Loses the writes of a transaction, each given by its index and key, if the bug affects it.
+    fn lose_writes(&mut self, command: &Command, writes: Vec<(usize, String)>) {
+        if !writes.is_empty() && self.triggers(Bug::LostWrite, command) {
+            for (index, key) in writes {
+                self.entries_of(&key)[index].is_lost = true;
+            }
+        }
     }
 
     fn read(&mut self, command: &Command) -> Reply {
@@ -311,8 +389,8 @@ impl State {
         {
             return Reply::Missing;
         }
-        let is_list = request.f != "read";
-        let is_counter = self.case.workload == Workload::Counter;
+        let is_list = !matches!(&*request.f, "read" | "stock");
+        let is_counter = matches!(self.case.workload, Workload::Counter | Workload::Inventory);
         let values = visible.iter().map(|entry| entry.value.clone());
         if self.triggers(Bug::PhantomValue, command) {
             let result = match is_list {
@@ -323,12 +401,23 @@ impl State {
             return Reply::Ok(result);
         }
         let result = match visible.last() {
+            _ if request.f == "stock" => (models::STOCK as i64 - visible.len() as i64).into(),
             None => Value::Null,
+            Some(_) if request.f == "list" => {
+                let mut guests = Vec::from_iter(values);
+                guests.sort_by_key(Value::as_u64);
+                guests.into()
+            }
             Some(_) if is_list => values.collect(),
             Some(_) if is_counter => values.filter_map(|value| value.as_i64()).sum::<i64>().into(),
             Some(last) => last.value.clone(),
         };
         let read = request.returned(Some(&result), 1);
+        let is_repeated =
+            |(index, entry): (usize, &Entry)| visible[..index].iter().any(|it| it.value == entry.value);
+        if is_list && self.case.has(Habit::Idempotent) && visible.iter().enumerate().any(is_repeated) {
+            self.witness(Witness::All(vec![read.clone()]));
+        }
         let returned = if is_list {
             0
         } else {
@@ -339,12 +428,14 @@ impl State {
             if is_list {
                 self.witness(Witness::Sequence(vec![entry.request.ended("ok"), read.clone()]));
             } else if is_counter {
-                let increments = entry
-                    .request
-                    .returned(None, result.as_u64().unwrap_or(0) as usize + 1);
+                let counted = match &*request.f {
+                    "stock" => visible.len(),
+                    _ => result.as_u64().unwrap_or(0) as usize,
+                };
+                let increments = entry.request.returned(None, counted + 1);
                 self.witness(Witness::Sequence(vec![increments, read.clone()]));
             } else {
-                self.witness_overwritten(visible.last(), entry, read.clone());
+                self.witness_overwritten(&request.key, visible.last(), entry, read.clone());
             }
         }
         match result {
@@ -364,7 +455,10 @@ impl State {
                 return Reply::PreconditionFailed;
             };
             let expected = visible.iter().find(|entry| entry.value == *old);
-            self.witness_overwritten(expected, current, request.ended("ok"));
+            self.witness_overwritten(&request.key, expected, current, request.ended("ok"));
+        }
+        if !self.has_slot(&request.key) {
+            return Reply::NoSlot;
         }
         self.push(command, &request.key, new).is_lost = self.triggers(Bug::LostWrite, command);
         Reply::Ok(true.into())
@@ -389,11 +483,7 @@ impl State {
                 appended.push((self.entries_of(&key).len() - 1, key));
             }
         }
-        if !appended.is_empty() && self.triggers(Bug::LostWrite, command) {
-            for (index, key) in appended {
-                self.entries_of(&key)[index].is_lost = true;
-            }
-        }
+        self.lose_writes(command, appended);
         let result = Value::from(steps);
         self.witness_rejected(&seen, &request.returned(Some(&result), 1));
         for entry in missed {

@@ -1,0 +1,122 @@
+//! Runs `perjury test` in virtual time, on a cluster in memory. A seed repeats a run exactly.
+//!
+//! Planning, the cluster, the drivers, the templates, the runner, the checks and the stored run are the code that ships. Only
+//! processes, sockets and the protocols' wire formats are replaced.
+
+mod connection;
+mod machine;
+pub mod network;
+mod options;
+mod scheduler;
+pub mod world;
+
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use std::{fs, io};
+
+use perjury_engine::{Event, Events, RunOptions, StoredRun, checks};
+use perjury_external::ExternalSystem;
+use perjury_results::console;
+use perjury_runner::{Notice, Phase};
+use perjury_runtime::thread;
+
+use crate::folder::{OUTPUT, RUNS};
+pub use machine::PROGRAM;
+use world::{Programs, World};
+
+/// In real time, so a busy machine must not reach it.
+const CHECK_LIMIT: Duration = Duration::from_secs(600);
+
+/// A file in the test's folder that exists once the cluster is being waited for to recover.
+pub const RECOVERING: &str = "recovering";
+
+pub struct Simulation<'a> {
+    /// It has the system file, and gets the output and the stored run.
+    pub folder: &'a Path,
+    pub programs: Programs,
+    /// Ctrl-C, this long after the main phase began.
+    pub interrupt_after: Option<Duration>,
+    /// The control node measures that its work takes this many times its processor time.
+    pub slowdown: u32,
+}
+
+impl<'a> Simulation<'a> {
+    pub fn new(folder: &'a Path, programs: Programs) -> Self {
+        Simulation {
+            folder,
+            programs,
+            interrupt_after: None,
+            slowdown: 1,
+        }
+    }
+
+    /// Runs a command line that begins with `test`. Notes and the summary go to [`OUTPUT`].
+    pub fn run(&self, line: &str) -> io::Result<Result<StoredRun, perjury_engine::Error>> {
+        let (spec, notes) = (options::parse(line, self.folder), Arc::default());
+        fs::write(self.folder.join(PROGRAM), "")?;
+        let options = RunOptions {
+            store: self.folder.join(RUNS),
+            check_limit: CHECK_LIMIT,
+            events: self.events(Arc::clone(&notes)),
+        };
+        perjury_external::simulation::install(&machine::SimulatedMachine);
+        let result = World::run(
+            self.folder,
+            spec.seed,
+            self.slowdown,
+            self.programs.clone(),
+            || perjury_engine::run(&mut ExternalSystem::default(), &spec, &options),
+        );
+        let summary = match &result {
+            Ok(run) => console::render_summary_with(&run.evidence, Some(&run.folder), Default::default()),
+            Err(error) => format!("error: {error}\n"),
+        };
+        fs::write(
+            self.folder.join(OUTPUT),
+            notes.lock().expect("no panic").clone() + &summary,
+        )?;
+        Ok(result)
+    }
+
+    fn events(&self, notes: Arc<Mutex<String>>) -> Events {
+        let (recovering, delay) = (self.folder.join(RECOVERING), self.interrupt_after);
+        let interrupter = Mutex::new(None);
+        Events::new(move |event| match event {
+            Event::Note(note) => *notes.lock().expect("no panic") += &format!("{note}\n"),
+            Event::Running(handle) => *interrupter.lock().expect("no panic") = Some(handle.clone()),
+            Event::Notice(Notice::Phase {
+                phase: Phase::Main, ..
+            }) => {
+                if let Some((delay, handle)) = delay.zip(interrupter.lock().expect("no panic").take()) {
+                    thread::spawn(move || {
+                        thread::sleep(delay);
+                        handle.interrupt();
+                    });
+                }
+            }
+            Event::Notice(Notice::Phase {
+                phase: Phase::Recover,
+                ..
+            }) => {
+                fs::write(&recovering, "").expect("the folder is writable");
+            }
+            _ => {}
+        })
+    }
+}
+
+/// The exit code that follows from a run's stored observations and history, as in `perjury check`.
+pub fn recheck(run: &StoredRun) -> Option<i32> {
+    let (record, seen) = (run.folder.read_test().ok()?, run.folder.observations().ok()??);
+    let history = perjury_results::read_history(&run.folder.history()).ok()?.history;
+    let options = checks::options_within(CHECK_LIMIT);
+    let checked = checks::check_run(
+        &ExternalSystem::default(),
+        &record,
+        &history,
+        &seen.responses,
+        &options,
+    );
+    Some(perjury_verdict::decide(&seen, checked.ok()?).exit_code.into())
+}
