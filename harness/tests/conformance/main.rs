@@ -4,6 +4,7 @@
 //! A legal store must never be invalid, and a violation that the clients observed must never be valid. This program is also the
 //! store's nodes, its driver and its checker. `README.md` describes the stores.
 
+mod behaviours;
 mod campaign;
 mod case;
 mod convergence;
@@ -11,6 +12,7 @@ mod crashes;
 mod dialect;
 mod driver;
 mod election;
+mod excuses;
 mod failover;
 mod files;
 mod folder;
@@ -27,6 +29,7 @@ mod replica;
 mod request;
 mod responses;
 mod run;
+mod scripted;
 mod selection;
 mod services;
 mod simulation;
@@ -99,6 +102,8 @@ fn simulated_trials() -> Vec<Trial> {
     trials.push(Trial::test("simulated::no_verdict_is_wrong", || {
         selection::check(&Family::simulated_cases(SIMULATED_SEEDS), Mode::Simulated)
     }));
+    trials.extend(excuses::trials());
+    trials.extend(behaviours::trials());
     trials
 }
 

@@ -163,6 +163,7 @@ fn parse_request(path: &str, body: &str) -> Request {
     let mut value = || serde_json::from_str(&text()).unwrap_or(Value::Null);
     let argument = match &*f {
         "cas" => json!([value(), value()]),
+        "invite" | "buy" if body.is_empty() => json!([value()]),
         "txn" => {
             let steps: Vec<Value> = serde_json::from_str(body).unwrap_or_default();
             steps

@@ -288,7 +288,9 @@ impl State {
         if is_lost {
             self.witness_loss(request);
         }
-        let entry = self.push(command, &request.key, &request.argument);
+        // A model's arguments are a list.
+        let value = request.argument.get(0).unwrap_or(&request.argument);
+        let entry = self.push(command, &request.key, value);
         (entry.offset, entry.is_lost, entry.was_rejected) = (offset.unwrap_or(0), is_lost, was_rejected);
         match was_rejected {
             true => Reply::Rejected,
