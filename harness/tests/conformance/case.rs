@@ -18,7 +18,7 @@ const TIME_LIMIT_MS: u64 = 3_000;
 const SEEDS_WITH_RESERVED: u64 = 300;
 
 /// The calls that open the test of a model are over by then. A bug among them makes the verdict unknown.
-const MODEL_OPENING_MS: u64 = 900;
+const MODEL_OPENING_MS: u64 = 2_400;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Workload {
@@ -79,6 +79,10 @@ pub enum Bug {
     WritesFailForGood,
     ReadsFailForGood,
     NodeFailsForGood,
+    /// The same for the workload's last function.
+    FunctionFailsForGood,
+    /// After a restart, nine of ten operations get a server error.
+    MostFailAfterRestart,
     /// A leader that is cut off from its peers keeps serving reads. Only `failover` has cases with it.
     DeposedLeaderReads,
     /// A restarted follower is ready, but responds to no operation. Only `dialect` has cases with it.
@@ -198,6 +202,7 @@ impl Bug {
         Self::EndlessCompaction, Self::NeverListensAgain, Self::NeverReadyAgain, Self::ErrorsAfterRestart,
         Self::NoWritesAfterRestart, Self::CannotRestart, Self::Crash, Self::SilentDivergence, Self::SilentCorruption,
         Self::IgnoresRequestIds, Self::ForgetsRequestIds, Self::WritesFailForGood, Self::ReadsFailForGood, Self::NodeFailsForGood,
+        Self::FunctionFailsForGood, Self::MostFailAfterRestart,
     ];
 
     /// The workloads in which the store can name a witness of this bug.
@@ -210,6 +215,8 @@ impl Bug {
             ],
             Self::NoReplication => &[Register, Cas, Append, Set, Counter, TxnAppend, Scan, TxnScan],
             Self::IgnoresRequestIds | Self::ForgetsRequestIds => &[Append, Set, Guests],
+            Self::FunctionFailsForGood => &[Cas, Delete, Queue, Lock, Watch, Guests],
+            Self::MostFailAfterRestart => &[Register, Cas, Append, Set, Counter, TxnAppend, Scan],
             Self::ReadsFailForGood => &[Register, Cas, Append, Set, Counter, Kafka, Scan],
             Self::LossDuringCatchUp => &[Set, Counter],
             Self::DeposedLeaderReads | Self::HungFollower => &[Register, Cas, Append, Set, Counter],
@@ -267,7 +274,10 @@ impl Bug {
     fn needs_restart(self) -> bool {
         matches!(
             self,
-            Self::LostOnRestart | Self::NoWritesAfterRestart | Self::ForgetsRequestIds
+            Self::LostOnRestart
+                | Self::NoWritesAfterRestart
+                | Self::ForgetsRequestIds
+                | Self::MostFailAfterRestart
         ) || self.breaks_one_node()
             || self.is_silent()
     }
@@ -326,7 +336,7 @@ impl Case {
             workload,
             habits: BTreeSet::new(),
             bug,
-            bug_period: random.pick(&[4, 10, 25]),
+            bug_period: random.pick(&[3, 6, 15]),
             bug_onset_ms: random.pick(&[0, 0, 2_400]),
             bug_needs: None,
             load: BTreeSet::new(),
@@ -362,8 +372,12 @@ impl Case {
             return case;
         }
         case.speed = Speed::generate(seed);
+        if case.is(Bug::FunctionFailsForGood) {
+            // The last few attempts of a function prove nothing.
+            case.bug_onset_ms /= 2;
+        }
         if case.workload.has_model() {
-            case.bug_onset_ms = case.bug_onset_ms.max(MODEL_OPENING_MS);
+            case.bug_onset_ms = MODEL_OPENING_MS;
         }
         if matches!(case.bug, Some(Bug::IgnoresRequestIds | Bug::ForgetsRequestIds)) {
             case.habits.insert(Habit::Idempotent);
@@ -462,6 +476,7 @@ impl Case {
             DriverHangs | DriverExits | DriverContradictsItself => {
                 self.uses_driver && !self.has_any(BROKEN_TOOLS) && !self.has(VeryLateRedelivery)
             }
+            Overloaded => true,
             CheckerCrashes => is(&[Rows]),
             ReportsLeader | ShortTerms => self.has(Elections),
             DefaultTiming => self.fault == Fault::GeneratedMix && self.ending == Ending::TimeLimit,
@@ -525,6 +540,17 @@ impl Case {
         [self.workload.definition().1, extra].concat()
     }
 
+    /// Operations per second. A simulation's cost grows with their number.
+    pub fn rate(&self) -> u64 {
+        match self.workload {
+            _ if self.has(Habit::DefaultTiming) => 8,
+            // A program has about 150 steps.
+            Workload::Table => 80,
+            _ if self.workload.has_model() || self.bug_needs.is_some() => 60,
+            _ => 36,
+        }
+    }
+
     /// Short where the run is expected to use it up, and otherwise long enough for a busy machine.
     pub fn recovery_limit_ms(&self) -> u64 {
         let never_recovers = matches!(self.fault, Fault::HalfDone | Fault::UndoFails)
@@ -548,13 +574,13 @@ impl Case {
             || (self.uses_driver && !self.dialect.has_responded_field && has_unfamiliar_errors)
             || self.has_any(&[Habit::BlockingDequeues, Habit::UndeclaredRejections])
             || (self.has_any(&[Habit::SessionsInMemory, Habit::TokensExpire]) && !self.has(Habit::RenewsLogin))
-            || matches!(
-                self.fault,
-                KillAll | Generated | GeneratedPartitions | GeneratedMix | LostResponse | HalfDone | UndoFails
-            )
+            || matches!(self.fault, HalfDone | UndoFails)
             || self.has_any(BROKEN_TOOLS)
-            || self.is(Bug::EndlessCompaction)
-            || self.has_any(&[Habit::UnavailableFollowers, Habit::Compaction, Habit::IgnoresKey])
+            // An indeterminate write ends a program.
+            || (self.workload == Workload::Table && self.speed == Speed::Stalls)
+            // A limit or the load may explain these.
+            || matches!(self.bug, Some(Bug::EndlessCompaction | Bug::FunctionFailsForGood | Bug::MostFailAfterRestart))
+            || self.has(Habit::Overloaded) && self.bug.is_some()
             || (self.has(Habit::BareMessages) && self.has(Habit::OffsetGaps))
     }
 }

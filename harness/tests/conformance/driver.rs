@@ -15,7 +15,10 @@ use crate::os::{Stdio, Stream, random};
 use crate::truth::History;
 
 /// A driver that hangs or exits does so at this request, not counting probes.
-const FATAL_REQUEST: usize = 100;
+const FATAL_REQUEST: usize = 60;
+
+/// During an election, nodes may redirect to each other.
+const MAX_REDIRECTS: u32 = 5;
 
 /// Runs the driver until its input ends.
 pub fn main(
@@ -51,9 +54,8 @@ pub fn main(
         thread::spawn(move || {
             let mut response = match case.has(Habit::DriverContradictsItself) && random().is_multiple_of(15) {
                 true => json!({"ok": true, "info": "the request was not sent"}),
-                false => {
-                    perform(&case, &address, &request).unwrap_or_else(|| case.dialect.broken_connection())
-                }
+                false => perform(&case, &address, &request, MAX_REDIRECTS)
+                    .unwrap_or_else(|| case.dialect.broken_connection()),
             };
             if case.has(Habit::SlowDriver) {
                 sleep(Duration::from_millis(random() % 120));
@@ -65,8 +67,8 @@ pub fn main(
     Ok(())
 }
 
-/// Returns `None` if the connection broke.
-fn perform(case: &Case, address: &str, request: &Value) -> Option<Value> {
+/// Returns `None` if the connection broke, or the redirects did not end.
+fn perform(case: &Case, address: &str, request: &Value, redirects: u32) -> Option<Value> {
     let f = match request["f"].as_str()? {
         "read" if matches!(case.workload, Workload::Append | Workload::Set) => "members",
         f => f,
@@ -115,7 +117,12 @@ fn perform(case: &Case, address: &str, request: &Value) -> Option<Value> {
     };
     Some(match head.split(' ').nth(1)? {
         "200" if body.get("error").is_none() => json!({"ok": true, "value": body["value"]}),
-        "307" => perform(case, head.split_once("http://")?.1.split('/').next()?, request)?,
+        "307" => perform(
+            case,
+            head.split_once("http://")?.1.split('/').next()?,
+            request,
+            redirects.checked_sub(1)?,
+        )?,
         "410" => case.dialect.error("fail", "compacted", true),
         "412" => case.dialect.error("fail", "precondition", true),
         "421" => case.dialect.rejected("fail", body["error"].as_str()?),

@@ -40,10 +40,10 @@ pub fn write(case: &Case, folder: &Folder) -> io::Result<String> {
         };
     } else {
         let time_limit_ms = case.time_limit_ms;
-        line = match case.has(Habit::DefaultTiming) {
-            true => format!("test {line} --rate 15 -c 6"),
-            false => format!("test {line} -t {time_limit_ms}ms --recovery-limit {limit_ms}ms --rate 60 -c 6"),
-        };
+        line = format!("test {line} --rate {} -c 6", case.rate());
+        if !case.has(Habit::DefaultTiming) {
+            line += &format!(" -t {time_limit_ms}ms --recovery-limit {limit_ms}ms");
+        }
         if case.has(Habit::CountOverridden) {
             line += &format!(" --nodes {NODES}");
         }

@@ -34,6 +34,8 @@ pub enum Mode {
 pub struct Folder {
     pub mode: Mode,
     directory: TempDir,
+    /// See [`Simulation::slowdown`].
+    pub slowdown: u32,
     /// The latest run, if it was simulated.
     pub simulated_run: Option<StoredRun>,
 }
@@ -53,6 +55,7 @@ impl Folder {
         Ok(Folder {
             mode,
             directory,
+            slowdown: 1,
             simulated_run: None,
         })
     }
@@ -99,6 +102,7 @@ impl Folder {
         }
         let simulation = Simulation {
             interrupt_after,
+            slowdown: self.slowdown,
             ..Simulation::new(
                 self.path(),
                 Rc::new(|words, stdio| programs::run(words, stdio).expect("a role")),

@@ -103,6 +103,8 @@ pub enum Habit {
     LimitedRoom,
     /// There are no time limits, so faults wait for failovers.
     DefaultTiming,
+    /// The control node gets a fifth of a processor. Only a simulation has this.
+    Overloaded,
 }
 
 /// Each habit, with its probability in percent where it applies.
@@ -163,6 +165,7 @@ pub const HABITS: &[(Habit, u64)] = &[
     (Habit::ReportsLeader, 50),
     (Habit::ShortTerms, 15),
     (Habit::DefaultTiming, 20),
+    (Habit::Overloaded, 8),
 ];
 
 pub const FOLLOWER_HABITS: &[Habit] = &[

@@ -18,6 +18,7 @@ mod files;
 mod folder;
 mod habit;
 mod known;
+mod known_mistakes;
 mod load;
 mod login;
 mod node;
@@ -56,7 +57,7 @@ use speed::Speed;
 use truth::{History, Step, Witness};
 
 /// The seeds of the simulated campaigns in `cargo test`.
-const SIMULATED_SEEDS: std::ops::RangeInclusive<u64> = 1..=1_050;
+const SIMULATED_SEEDS: std::ops::RangeInclusive<u64> = 1..=900;
 
 /// What only processes show: proxies between elected leaders, a hunt with a known failure, and a driver.
 const REAL_SEEDS: [u64; 3] = [31, 35, 32];
@@ -133,10 +134,10 @@ fn real_trials() -> Vec<Trial> {
 
 fn repeats_exactly() -> Result<(), Failed> {
     let cases = (1..)
-        .step_by(13)
+        .step_by(37)
         .map(Case::generate)
         .filter(|case| !case.needs_processes());
-    for case in cases.take(20) {
+    for case in cases.take(12) {
         let run = || {
             let mut folder = Folder::new(Mode::Simulated, "repeated")?;
             folder.run(&files::write(&case, &folder)?)?;

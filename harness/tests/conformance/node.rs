@@ -11,7 +11,7 @@ use perjury_runtime::Instant;
 use perjury_runtime::thread::{self, sleep};
 use serde_json::{Value, json};
 
-use crate::case::{Bug, Case};
+use crate::case::{Bug, Case, Workload};
 use crate::election::{Election, Role};
 use crate::habit::Habit;
 use crate::known::Failures;
@@ -303,7 +303,13 @@ impl Node {
     }
 
     fn sometimes(&self, habit: Habit) -> bool {
-        self.case.has(habit) && random().is_multiple_of(ERROR_PERIOD)
+        // An indeterminate write ends a table's program.
+        let period = if self.case.workload == Workload::Table {
+            20 * ERROR_PERIOD
+        } else {
+            ERROR_PERIOD
+        };
+        self.case.has(habit) && random().is_multiple_of(period)
     }
 
     fn is_starting(&self) -> bool {

@@ -3,8 +3,10 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::folder::{Folder, Mode, OUTPUT, RUNS};
 use serde_json::Value;
+
+use crate::folder::{Folder, Mode, OUTPUT, RUNS};
+use crate::known_mistakes::KnownMistake;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Truth {
@@ -98,6 +100,11 @@ impl Outcome {
         }
         self.folder = self.mistake.map(|_| folder.keep());
         self
+    }
+
+    pub fn known_mistake(&self, case: &str) -> Option<&'static KnownMistake> {
+        let output = std::fs::read_to_string(self.folder.as_ref()?.join(OUTPUT)).ok()?;
+        KnownMistake::find(self.mistake?, case, &output)
     }
 
     /// Describes a wrong verdict.

@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::case::{Case, Ending, Workload};
 use crate::files::{self, NODES};
 use crate::folder::{Folder, Mode, RUNS};
+use crate::habit::Habit;
 use crate::outcome::{Mistake, Outcome, Scenario, Truth, Verdict};
 use crate::simulation;
 use crate::truth::{History, Journal};
@@ -28,6 +29,9 @@ impl Scenario for Case {
 
     fn run(&self, mode: Mode) -> io::Result<Outcome> {
         let mut folder = Folder::new(mode, &format!("conformance-{}", self.seed))?;
+        if self.has(Habit::Overloaded) {
+            folder.slowdown = 5;
+        }
         let interrupt_after = match self.ending {
             Ending::Interrupt { after_ms } => Some(Duration::from_millis(after_ms)),
             _ => None,

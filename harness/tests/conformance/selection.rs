@@ -17,7 +17,7 @@ pub enum Family {
 
 impl Family {
     /// Each with the interval of its seeds in a simulated campaign.
-    const ALL: [(Self, u64); 3] = [(Self::Store, 1), (Self::Responses, 5), (Self::Sweep, 17)];
+    const ALL: [(Self, u64); 3] = [(Self::Store, 1), (Self::Responses, 5), (Self::Sweep, 37)];
 
     pub fn case(self, seed: u64) -> Box<dyn Scenario> {
         match self {

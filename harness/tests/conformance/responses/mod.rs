@@ -125,7 +125,7 @@ impl Case {
     pub fn generate(seed: u64) -> Self {
         use {Bug::*, Rejections::*, Style::*};
         let random = &mut Random::new(seed, Stream::Responses);
-        let percent = random.pick(&[2, 5, 15, 30]);
+        let percent = random.pick(&[3, 8, 15, 30]);
         let mut case = Case {
             seed,
             protocol: [Protocol::Http, Protocol::Grpc, Protocol::Text][seed as usize % 3],
@@ -272,7 +272,7 @@ impl Scenario for Case {
             folder.write(OUTPUT, "")?;
             folder.write("store.toml", self.system_file(&program) + more)?;
             folder.run(&format!(
-                "test --system ./store.toml -w {workload} -t 3s --rate 120 --recovery-limit 3s --seed {seed}"
+                "test --system ./store.toml -w {workload} -t 3s --rate 50 --recovery-limit 3s --seed {seed}"
             ))
         };
         let code = test(&mut folder, "")?;

@@ -168,6 +168,12 @@ impl State {
         let is_affected = match self.case.bug {
             Some(Bug::WritesFailForGood) => !request.is_read(),
             Some(Bug::ReadsFailForGood) => request.is_read() && !request.is_probe(),
+            Some(Bug::FunctionFailsForGood) => {
+                self.case.workload.definition().1.last() == Some(&&*request.f) && !request.is_probe()
+            }
+            Some(Bug::MostFailAfterRestart) => {
+                self.restarted_ms.is_some() && !command.random.is_multiple_of(10)
+            }
             Some(Bug::NodeFailsForGood) => command.node == self.case.target,
             _ => false,
         };
