@@ -153,7 +153,7 @@ impl Doubt {
     }
 }
 
-/// The kind of a [`Doubt`]. The rule of the same name explains each.
+/// The kind of a [`Doubt`]. The rule that reads it explains each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "the table of rules explains them")]

@@ -56,5 +56,5 @@ pub use record::{
     ExcuseKind, Excused, LIVENESS, PROTOCOL, RecoveryRecord, RunOutcome, SCHEMA, SystemFailure,
     SystemFailureKind, VerdictFields, VerdictRecord,
 };
-pub use rules::describe_rules;
+pub use rules::{describe_rules, excuse_kinds};
 pub use traces::{Election, INVARIANTS, MutantSeen, TracedStep, ViolationRecord};

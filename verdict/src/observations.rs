@@ -16,7 +16,7 @@ use crate::incident::{Doubt, Incident};
 use crate::load::{LoadSample, describe_overload};
 use crate::notice::Phase;
 use crate::output::NodeOutput;
-use crate::record::SystemFailure;
+use crate::record::{ExcuseKind, SystemFailure};
 use crate::requests::Requests;
 use crate::responses::Responses;
 use crate::traces::{Election, MutantSeen, ViolationRecord};
@@ -108,6 +108,9 @@ pub struct Observations {
     /// Set only for a run that was stored without observations.
     #[serde(skip)]
     pub migrated: Migrated,
+    /// A rule to leave out. Only tests set it, to show that the rule is needed.
+    #[serde(skip)]
+    pub disabled_excuse: Option<ExcuseKind>,
 }
 
 /// The properties of a test that rules depend on.

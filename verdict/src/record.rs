@@ -303,7 +303,7 @@ impl Excused {
     }
 }
 
-/// The name of a rule that excuses failures.
+/// The name of a rule that excuses failures. An alias is the name of a rule that was merged into it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "the table of rules explains them")]
@@ -311,9 +311,8 @@ pub enum ExcuseKind {
     LostStore,
     MayCrash,
     FixedKeys,
-    AbsentKey,
-    FullStore,
-    Follower,
+    #[serde(alias = "absent-key", alias = "full-store", alias = "follower")]
+    AllowedRejection,
     StartedAlone,
     DisturbedRestart,
     OtherRestart,
@@ -322,15 +321,15 @@ pub enum ExcuseKind {
     FullDisk,
     NeedsReboot,
     UnusualResponses,
-    SharedSlots,
+    #[serde(alias = "shared-slots", alias = "old-messages")]
+    SharedData,
+    #[serde(alias = "shared-objects")]
     WrongModel,
-    SharedObjects,
-    OldMessages,
     IncompleteImage,
-    DoubtfulImage,
-    NotRepeated,
-    OutsideDisk,
-    CommandInterrupted,
+    #[serde(alias = "doubtful-image", alias = "not-repeated")]
+    NotConfirmed,
+    #[serde(alias = "outside-disk", alias = "command-interrupted")]
+    DiskConflict,
     DaemonKilled,
     DriverSilent,
     FaultNotUndone,

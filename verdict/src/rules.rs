@@ -66,7 +66,7 @@ impl Excuse {
             }
             _ if !matches!(self.effect, Effect::Gap(_)) => false,
             IncompleteImage => false,
-            DoubtfulImage | NotRepeated | OtherRestart | PartlyRecovered => true,
+            NotConfirmed | OtherRestart | PartlyRecovered => true,
             MayBeFollower => suspect.all_attempts(Exchange::has_response),
             NeverWorked | SameWhenHealthy | LeaderReads => suspect.all_attempts(Exchange::is_server_error),
             _ => matches!(suspect.class, Anomaly | Crash | Output),
@@ -83,7 +83,7 @@ const ANY_FAILURE: &[Class] = &[
 ];
 
 /// The rules for incidents. The first that applies is used.
-static INCIDENT_EXCUSES: [Excuse; 9] = [
+static INCIDENT_EXCUSES: [Excuse; 7] = [
     Excuse {
         kind: ExcuseKind::LostStore,
         covers: &[Crash],
@@ -121,30 +121,19 @@ static INCIDENT_EXCUSES: [Excuse; 9] = [
         },
     },
     Excuse {
-        kind: ExcuseKind::AbsentKey,
+        kind: ExcuseKind::AllowedRejection,
         covers: &[Request],
-        when: "The write of a fresh key was not acknowledged, and its final reads got that write's rejection, or one of the healthy cluster.",
+        when: "The final reads of an unacknowledged fresh key got its write's rejection, or one of the healthy cluster. Or the store stopped accepting fresh keys, but not other writes. Or a follower gave a server error as it did before the faults, or a rejection that differs from a healthy one only in its message.",
         effect: Effect::Allowed,
         applies: |it| {
-            reason(
-                it.happened(Circumstance::AbsentKey),
-                "the key need not exist, and that rejection is not new",
-            )
+            let text = match it.incident?.circumstance {
+                Circumstance::AbsentKey => "the key need not exist, and that rejection is not new",
+                Circumstance::FullStore => "the store may be full",
+                Circumstance::Follower => "it counts as a follower",
+                _ => return None,
+            };
+            Some(text.to_owned())
         },
-    },
-    Excuse {
-        kind: ExcuseKind::FullStore,
-        covers: &[Request],
-        when: "The store stopped accepting fresh keys, but not other writes.",
-        effect: Effect::Allowed,
-        applies: |it| reason(it.happened(Circumstance::FullStore), "the store may be full"),
-    },
-    Excuse {
-        kind: ExcuseKind::Follower,
-        covers: &[Request],
-        when: "A follower gave a server error as it did before the faults, or a rejection that differs from a healthy one only in its message.",
-        effect: Effect::Allowed,
-        applies: |it| reason(it.happened(Circumstance::Follower), "it counts as a follower"),
     },
     Excuse {
         kind: ExcuseKind::StartedAlone,
@@ -185,7 +174,7 @@ static INCIDENT_EXCUSES: [Excuse; 9] = [
 ];
 
 /// The rules for all other failures. The first that applies is used.
-static EXCUSES: [Excuse; 32] = [
+static EXCUSES: [Excuse; 28] = [
     Excuse {
         kind: ExcuseKind::SafetyOnly,
         covers: &[NotReady, Probe, FinalReads, LastWrite],
@@ -225,21 +214,15 @@ static EXCUSES: [Excuse; 32] = [
     Excuse {
         kind: ExcuseKind::WrongModel,
         covers: &[Anomaly],
-        when: "A [model](models.md#your-own-models) disagreed with the system while calls were made one at a time.",
+        when: "A [model](models.md#your-own-models) disagreed with the system while calls were made one at a time, or `create` kept the same values for the first two keys.",
         effect: Effect::Gap(GapKind::WrongModel),
         applies: |it| {
             reason(
                 it.doubt(DoubtKind::WrongModel).is_some(),
                 "the model may be wrong",
             )
+            .or_else(|| it.doubt(DoubtKind::SharedObjects))
         },
-    },
-    Excuse {
-        kind: ExcuseKind::SharedObjects,
-        covers: &[Anomaly],
-        when: "`create` kept the same values for the first two keys.",
-        effect: Effect::Gap(GapKind::WrongModel),
-        applies: |it| it.doubt(DoubtKind::SharedObjects),
     },
     Excuse {
         kind: ExcuseKind::UnusualResponses,
@@ -254,18 +237,14 @@ static EXCUSES: [Excuse; 32] = [
         },
     },
     Excuse {
-        kind: ExcuseKind::SharedSlots,
+        kind: ExcuseKind::SharedData,
         covers: &[Anomaly],
-        when: "In the trial, one fresh key had the value of another, and `--fresh-keys on` was not given.",
+        when: "In the trial, one fresh key had the value of another, and `--fresh-keys on` was not given. Or a queue began with a message that this run had not sent, and then delivered some that it had.",
         effect: Effect::Gap(GapKind::FailedKeyTrial),
-        applies: |it| it.doubt(DoubtKind::SharedSlots),
-    },
-    Excuse {
-        kind: ExcuseKind::OldMessages,
-        covers: &[Anomaly],
-        when: "A queue began with a message that this run had not sent, and then delivered some that it had.",
-        effect: Effect::Gap(GapKind::OldData),
-        applies: |it| it.doubt(DoubtKind::OldMessages),
+        applies: |it| {
+            it.doubt(DoubtKind::SharedSlots)
+                .or_else(|| it.doubt(DoubtKind::OldMessages))
+        },
     },
     Excuse {
         kind: ExcuseKind::IncompleteImage,
@@ -275,32 +254,24 @@ static EXCUSES: [Excuse; 32] = [
         applies: |it| it.doubt(DoubtKind::IncompleteImage),
     },
     Excuse {
-        kind: ExcuseKind::DoubtfulImage,
+        kind: ExcuseKind::NotConfirmed,
         covers: ANY_FAILURE,
-        when: "Restarts use files outside the image that changed during the recording, or the last image fails too.",
+        when: "Restarts use files outside the image that changed during the recording, or the last image fails too. Or a restart failed without an anomaly and did not fail again, or its confirmation was interrupted.",
         effect: NO_CRASH_STATE,
-        applies: |it| it.doubt(DoubtKind::DoubtfulImage),
+        applies: |it| {
+            it.doubt(DoubtKind::DoubtfulImage)
+                .or_else(|| it.doubt(DoubtKind::NotRepeated))
+        },
     },
     Excuse {
-        kind: ExcuseKind::NotRepeated,
+        kind: ExcuseKind::DiskConflict,
         covers: ANY_FAILURE,
-        when: "A restart on an image failed without an anomaly and did not fail again, or its confirmation was interrupted.",
-        effect: NO_CRASH_STATE,
-        applies: |it| it.doubt(DoubtKind::NotRepeated),
-    },
-    Excuse {
-        kind: ExcuseKind::OutsideDisk,
-        covers: ANY_FAILURE,
-        when: "A process was given a node's data, but ran outside its simulated disk.",
+        when: "A process was given a node's data, but ran outside its simulated disk. Or a command that may have been changing that data died with the disk, or failed during a disk fault.",
         effect: Effect::Gap(GapKind::DiskConflict),
-        applies: |it| disk_conflict(it.run, DiskConflictKind::OutsideDisk),
-    },
-    Excuse {
-        kind: ExcuseKind::CommandInterrupted,
-        covers: ANY_FAILURE,
-        when: "A command that may have been changing a node's data died with its simulated disk, or failed during a disk fault.",
-        effect: Effect::Gap(GapKind::DiskConflict),
-        applies: |it| disk_conflict(it.run, DiskConflictKind::CommandInterrupted),
+        applies: |it| {
+            disk_conflict(it.run, DiskConflictKind::OutsideDisk)
+                .or_else(|| disk_conflict(it.run, DiskConflictKind::CommandInterrupted))
+        },
     },
     Excuse {
         kind: ExcuseKind::DaemonKilled,
@@ -581,6 +552,16 @@ static EXCUSES: [Excuse; 32] = [
     },
 ];
 
+/// The manual's families of consecutive rules: the first rule of each, its name, and what its rules have in common.
+#[rustfmt::skip]
+const FAMILIES: [(ExcuseKind, &str, &str); 5] = [
+    (ExcuseKind::LostStore, "Incidents", "The test went on after the failure; no other family covers these."),
+    (ExcuseKind::SafetyOnly, "Out of scope", "The harness or its machine failed, or the property is not checked."),
+    (ExcuseKind::WrongModel, "Wrong assumptions", "The system file may not describe the system or its initial data."),
+    (ExcuseKind::IncompleteImage, "Side effects", "The test's own images, disks, driver or faults may have caused the failure."),
+    (ExcuseKind::Unreadable, "Weak evidence", "A deadline was missed, but a correct system could have responded in the same way."),
+];
+
 fn disk_conflict(run: &Observations, kind: DiskConflictKind) -> Option<String> {
     let conflict = run.disk_conflicts.iter().find(|one| one.kind == kind)?;
     Some(conflict.message.clone())
@@ -592,7 +573,10 @@ pub(crate) fn find_excuse(suspect: &Suspect<'_>) -> Option<(&'static Excuse, Str
         Some(_) => &INCIDENT_EXCUSES,
         None => &EXCUSES,
     };
-    let mut rules = table.iter().filter(|rule| rule.covers.contains(&suspect.class));
+    let enabled = table
+        .iter()
+        .filter(|rule| suspect.run.disabled_excuse != Some(rule.kind));
+    let mut rules = enabled.filter(|rule| rule.covers.contains(&suspect.class));
     rules.find_map(|rule| Some((rule, (rule.applies)(suspect)?)))
 }
 
@@ -602,6 +586,11 @@ impl Incident {
         find_excuse(&Suspect::of_incident(&Default::default(), self))
             .is_some_and(|(rule, _)| rule.effect == Effect::Allowed)
     }
+}
+
+/// The names of all rules, in their order of precedence.
+pub fn excuse_kinds() -> impl Iterator<Item = ExcuseKind> {
+    INCIDENT_EXCUSES.iter().chain(&EXCUSES).map(|rule| rule.kind)
 }
 
 /// The excuses as a Markdown table, and the requirements as a list.
@@ -618,7 +607,9 @@ pub fn describe_rules() -> [String; 2] {
             Effect::HarnessError | Effect::RecordedHarnessError => "harness error",
         };
         let name = serde_json::json!(rule.kind).to_string().replace('"', "`");
-        format!("| {name} | {} | {covers} | {result} |\n", rule.when)
+        let family = FAMILIES.iter().find(|family| family.0 == rule.kind);
+        let heading = family.map(|(_, name, about)| format!("| **{name}** | **{about}** | | |\n"));
+        heading.unwrap_or_default() + &format!("| {name} | {} | {covers} | {result} |\n", rule.when)
     });
     [
         "| Excuse | Condition | Covers | Result |\n|---|---|---|---|\n".to_owned()

@@ -1,11 +1,11 @@
 //! What a run or a search may pass with: incidents, unresolved failures and resends.
 
-use perjury_verdict::{Circumstance, Incident, ResendCounts, VerdictRecord, output};
+use perjury_verdict::{Circumstance, ResendCounts, VerdictRecord, output};
 
 use super::*;
 
 /// Each circumstance with its rule, and the outcome of an exit with a code and of a segmentation fault.
-pub const INCIDENT_CASES: [(Circumstance, ExcuseKind, [RunOutcome; 2]); 6] = {
+const INCIDENT_CASES: [(Circumstance, ExcuseKind, [RunOutcome; 2]); 6] = {
     use RunOutcome::*;
     [
         (
@@ -47,15 +47,8 @@ fn an_exit_is_counted_as_allowed_or_unresolved_or_else_is_a_violation() {
         .into_iter()
         .zip(outcomes)
         {
-            let exit = output::Exit {
-                node: Node(1),
-                program: "n1".to_owned(),
-                name: output::CrashName::of(&ending, "", ""),
-                is_memory_fault: ending.is_memory_fault(""),
-                ending,
-            };
             let mut run = healthy();
-            run.incidents = vec![Incident::of_exit(circumstance, &exit, 1, String::new()); 3];
+            (0..3).for_each(|_| exit_incident(&mut run, circumstance, ending.clone()));
             let record = record_of(&run);
             let allowed: u64 = record.allowed_failures().values().sum();
             assert_eq!(
@@ -69,24 +62,20 @@ fn an_exit_is_counted_as_allowed_or_unresolved_or_else_is_a_violation() {
                     expected == RunOutcome::Valid,
                     expected != RunOutcome::Unknown
                 ),
-                "{circumstance:?} {exit:?}"
+                "{circumstance:?} {ending:?}"
             );
-            assert!(exit.is_memory_fault || record.excused[0].excuse == kind);
+            assert!(ending.is_memory_fault("") || record.excused[0].excuse == kind);
         }
     }
 }
 
 #[test]
-fn an_excused_anomaly_or_crash_is_unresolved_unless_the_image_is_known_to_be_wrong() {
-    let unresolved = CASES
-        .iter()
-        .chain(DISK_CASES)
-        .chain(DOUBT_CASES)
-        .filter(|(_, failure, fact)| {
-            !record_of(&observe(&[*failure, *fact]))
-                .unresolved_failures()
-                .is_empty()
-        });
+fn a_missed_deadline_with_server_errors_is_unresolved_if_its_excuse_is_weak() {
+    let unresolved = CASES.iter().filter(|(_, failure, fact)| {
+        !record_of(&observe(&[*failure, *fact]))
+            .unresolved_failures()
+            .is_empty()
+    });
     use ExcuseKind::*;
     assert_eq!(
         Vec::from_iter(unresolved.map(|case| case.0)),
@@ -97,15 +86,6 @@ fn an_excused_anomaly_or_crash_is_unresolved_unless_the_image_is_known_to_be_wro
             LeaderReads,
             Overload,
             PartlyRecovered,
-            OutsideDisk,
-            CommandInterrupted,
-            DaemonKilled,
-            SharedSlots,
-            WrongModel,
-            SharedObjects,
-            OldMessages,
-            DoubtfulImage,
-            NotRepeated
         ]
     );
 }

@@ -1,78 +1,22 @@
-//! Every rule of the verdict, on stored observations.
+//! The rules of the verdict, on stored observations. `harness/tests/conformance/excuses` has the cases that justify each excuse.
 
 mod incidents;
+mod names;
+mod observed;
 mod responses;
 
-use perjury_checker::{Finding, Verdict, Witness};
 use perjury_nemesis::{Node, stream};
 use perjury_verdict::load::LoadSample;
-use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
+use perjury_verdict::requests::{Contact, Ending, Stage};
 use perjury_verdict::{
-    DiskConflict, DiskConflictKind, Doubt, DoubtKind, ExcuseKind, Failure, HarnessError, HarnessErrorKind,
-    Observations, Outage, RunOutcome, Summary, UnreadableResponses, decide, describe_rules, exit,
+    DiskConflictKind, ExcuseKind, Failure, HarnessError, HarnessErrorKind, Observations, Outage, RunOutcome,
+    Summary, UnreadableResponses, decide, exit,
 };
 use perjury_workloads::{Gap, GapKind};
 use rand::seq::IndexedRandom;
 use serde_json::json;
 
-const LIMIT_MS: u64 = 10_000;
-const LIMIT_NS: u64 = LIMIT_MS * 1_000_000;
-
-type Change = fn(&mut Observations);
-
-/// Adds 100 requests with the same outcome, spread over a stage.
-fn add(run: &mut Observations, stage: Stage, node: u16, ending: Ending) {
-    let is_probe = matches!(stage, Stage::Recovery | Stage::Control);
-    run.requests.exchanges.push(Exchange {
-        stage,
-        node: Node(node),
-        responder: None,
-        f: (!is_probe).then(|| "read".to_owned()),
-        variant: 0,
-        is_known_size: true,
-        ending,
-        contact: Contact::Responded,
-        error: "500".to_owned(),
-        count: 100,
-        first_at: 0,
-        last_at: LIMIT_NS,
-        fastest_ns: 1_000,
-    });
-}
-
-/// Two nodes that recovered.
-fn healthy() -> Observations {
-    let fields = json!({
-        "test": {"nodes": 2, "is_external": true, "recovery_limit_ms": LIMIT_MS},
-        "recovery": [{"node": "n1", "after": 1, "evidence": "served"}, {"node": "n2", "after": 1, "evidence": "served"}],
-        "has_final_reads": true, "tried_write": true, "accepted_write": true,
-    });
-    let mut stored = json!(Observations::default());
-    for (name, value) in fields.as_object().unwrap() {
-        stored[name] = value.clone();
-    }
-    let mut run = serde_json::from_value(stored).unwrap();
-    for stage in [Stage::Main, Stage::Recovery, Stage::FinalRead, Stage::LastWrite] {
-        for node in [1, 2] {
-            add(&mut run, stage, node, Ending::Ok);
-        }
-    }
-    run
-}
-
-fn of(run: &mut Observations, stage: Stage) -> impl Iterator<Item = &mut Exchange> {
-    run.requests
-        .exchanges
-        .iter_mut()
-        .filter(move |one| one.stage == stage)
-}
-
-/// Makes the requests of a stage fail at the nodes from `first` on.
-fn fail(run: &mut Observations, stage: Stage, first: u16) {
-    of(run, stage)
-        .filter(|one| one.node.0 >= first)
-        .for_each(|one| one.ending = Ending::Info);
-}
+use observed::*;
 
 fn set_contact(run: &mut Observations, contact: Contact) {
     let failed = run
@@ -81,31 +25,6 @@ fn set_contact(run: &mut Observations, contact: Contact) {
         .iter_mut()
         .filter(|one| one.ending != Ending::Ok);
     failed.for_each(|one| one.contact = contact);
-}
-
-fn crash(run: &mut Observations) {
-    run.failures.push(Failure::NodeDied {
-        node: Node(1),
-        at: 1,
-        reason: String::new(),
-    });
-}
-
-fn probe(run: &mut Observations) {
-    fail(run, Stage::Recovery, 2);
-    run.failures.push(Failure::DidNotRecover {
-        nodes: vec![(Node(2), String::new())],
-        limit_ms: LIMIT_MS,
-    });
-}
-
-fn reads(run: &mut Observations) {
-    fail(run, Stage::FinalRead, 1);
-    run.failures.push(Failure::FinalReadsFailed {
-        reads: 1,
-        limit_ms: LIMIT_MS,
-        error: String::new(),
-    });
 }
 
 fn write(run: &mut Observations) {
@@ -140,16 +59,6 @@ fn outage(run: &mut Observations) {
     });
 }
 
-fn violate(run: &mut Observations, property: &str) {
-    let finding = Finding::new(property, Verdict::Invalid, "Violated.".to_owned(), "");
-    let witness = Witness::from_story(vec!["n2 lacks 7.".to_owned()]);
-    run.checked.findings.push(finding.with_evidence(1, vec![witness]));
-}
-
-fn divergence(run: &mut Observations) {
-    violate(run, "convergence");
-}
-
 fn overload(run: &mut Observations) {
     run.load.push(LoadSample {
         at: 0,
@@ -169,22 +78,8 @@ fn control(run: &mut Observations) {
     add(run, Stage::Control, 1, Ending::Ok);
 }
 
-/// The observations after these changes, as they are read from their file.
-fn observe(changes: &[Change]) -> Observations {
-    let mut run = healthy();
-    changes.iter().for_each(|change| change(&mut run));
-    serde_json::from_str(&serde_json::to_string(&run).unwrap()).unwrap()
-}
-
 fn verdict(changes: &[Change]) -> Summary {
     verdict_of(&observe(changes))
-}
-
-fn verdict_of(run: &Observations) -> Summary {
-    decide(
-        run,
-        vec![Finding::new("set", Verdict::Valid, String::new(), "")].into(),
-    )
 }
 
 /// A rule, a failure, and the fact by which the rule excuses it.
@@ -255,136 +150,31 @@ fn an_equivalent_request_that_never_succeeds_is_a_gap() {
     }
 }
 
-fn anomaly(run: &mut Observations) {
-    violate(run, "durability");
-}
-
-fn disk_error(run: &mut Observations) {
-    run.harness_errors
-        .push(HarnessError::new(HarnessErrorKind::DiskFailed, "EMFILE"));
-}
-
-fn conflict(run: &mut Observations, kind: DiskConflictKind) {
-    let message = String::new();
-    run.disk_conflicts.push(DiskConflict { kind, message });
-}
-
-/// The rules for a simulated disk, which can explain more than a missed deadline.
-const DISK_CASES: &[(ExcuseKind, Change, Change)] = &[
-    (ExcuseKind::DiskFailed, anomaly, disk_error),
-    (ExcuseKind::OutsideDisk, anomaly, |run| {
-        conflict(run, DiskConflictKind::OutsideDisk)
-    }),
-    (ExcuseKind::CommandInterrupted, anomaly, |run| {
-        conflict(run, DiskConflictKind::CommandInterrupted)
-    }),
-    (ExcuseKind::DaemonKilled, crash, |run| {
-        conflict(run, DiskConflictKind::DaemonKilled)
-    }),
-];
-
-fn doubt(run: &mut Observations, kind: DoubtKind) {
-    run.doubts.push(Doubt::new(kind, "a doubt"));
-}
-
-/// The rules for doubts about the whole run.
-const DOUBT_CASES: &[(ExcuseKind, Change, Change)] = &[
-    (ExcuseKind::NeedsReboot, crash, |run| {
-        run.harness_errors
-            .push(HarnessError::new(HarnessErrorKind::StartFailed, ""));
-        doubt(run, DoubtKind::NeedsReboot);
-    }),
-    (ExcuseKind::SharedSlots, anomaly, |run| {
-        doubt(run, DoubtKind::SharedSlots)
-    }),
-    (ExcuseKind::WrongModel, anomaly, |run| {
-        doubt(run, DoubtKind::WrongModel)
-    }),
-    (ExcuseKind::SharedObjects, anomaly, |run| {
-        doubt(run, DoubtKind::SharedObjects)
-    }),
-    (ExcuseKind::OldMessages, anomaly, |run| {
-        doubt(run, DoubtKind::OldMessages)
-    }),
-    (ExcuseKind::IncompleteImage, anomaly, |run| {
-        doubt(run, DoubtKind::IncompleteImage)
-    }),
-    (ExcuseKind::DoubtfulImage, anomaly, |run| {
-        doubt(run, DoubtKind::DoubtfulImage)
-    }),
-    (ExcuseKind::ExpiredLogin, reads, |run| {
-        doubt(run, DoubtKind::ExpiredLogin);
-        run.requests
-            .exchanges
-            .iter_mut()
-            .for_each(|one| one.error = "401".to_owned());
-    }),
-    (ExcuseKind::NotRepeated, reads, |run| {
-        doubt(run, DoubtKind::NotRepeated)
-    }),
-];
-
 #[test]
 fn a_disk_error_is_a_harness_error_whatever_else_failed() {
-    for (kind, failure, _) in CASES.iter().chain(DISK_CASES) {
-        let summary = verdict(&[*failure, disk_error]);
+    for (index, failure) in CASES
+        .iter()
+        .map(|case| case.1)
+        .chain([anomaly as Change])
+        .enumerate()
+    {
+        let summary = verdict(&[failure, disk_error]);
         assert_eq!(
             (summary.exit_code, &*summary.harness_errors[0].message),
             (255, "EMFILE"),
-            "{kind:?}"
+            "{index}"
         );
     }
     assert_eq!(verdict(&[disk_error]).exit_code, 255);
 }
 
 #[test]
-fn a_disk_conflict_matters_only_for_a_failure_that_it_can_explain() {
-    for (_, _, fact) in &DISK_CASES[1..] {
-        assert_eq!(verdict(&[*fact]).outcome, RunOutcome::Valid);
-    }
-    assert_eq!(
-        verdict(&[anomaly, |run| conflict(run, DiskConflictKind::DaemonKilled)]).outcome,
-        RunOutcome::Invalid
-    );
-}
-
-#[test]
-fn each_excuse_applies_and_keeps_the_kind_and_counterexample_of_its_failure() {
-    for &(kind, failure, fact) in CASES.iter().chain(DISK_CASES).chain(DOUBT_CASES) {
-        let record =
-            |changes: &[Change]| verdict(changes).to_record(&observe(changes), "", Default::default());
-        let (plain, excused) = (record(&[failure]), record(&[failure, fact]));
-        let expected = match kind {
-            ExcuseKind::SafetyOnly => RunOutcome::Valid,
-            ExcuseKind::FullDisk | ExcuseKind::DiskFailed | ExcuseKind::NeedsReboot => {
-                RunOutcome::HarnessFailed
-            }
-            _ => RunOutcome::Unknown,
-        };
-        assert_eq!(
-            (plain.outcome, excused.outcome),
-            (RunOutcome::Invalid, expected),
-            "{kind:?}"
-        );
-        let (named, excuse) = excused.excused_failures().remove(0);
-        assert_eq!((excuse.excuse, vec![named]), (kind, plain.failures()));
-        assert_eq!(excuse.finding.as_ref(), plain.violation());
-    }
-    for row in describe_rules()[0].lines().skip(2) {
-        let name = row.split('`').nth(1).unwrap();
-        let kinds = CASES
-            .iter()
-            .chain(DISK_CASES)
-            .chain(DOUBT_CASES)
-            .map(|case| case.0);
-        // The runner's tests and `responses.rs` have these.
-        let mut kinds = kinds.chain(incidents::INCIDENT_CASES.map(|case| case.1)).chain([
-            ExcuseKind::AbsentKey,
-            ExcuseKind::FullStore,
-            ExcuseKind::Follower,
-            ExcuseKind::UnusualResponses,
-        ]);
-        assert!(kinds.any(|kind| json!(kind) == name), "{name} has no case");
+fn a_disk_conflict_without_a_failure_is_valid() {
+    use DiskConflictKind::*;
+    for kind in [OutsideDisk, CommandInterrupted, DaemonKilled] {
+        let mut run = healthy();
+        conflict(&mut run, kind);
+        assert_eq!(verdict_of(&run).outcome, RunOutcome::Valid);
     }
 }
 

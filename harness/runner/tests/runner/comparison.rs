@@ -104,7 +104,7 @@ fn a_follower_may_name_a_new_leader_if_the_file_has_a_ready_check() {
 #[test]
 fn a_follower_that_gives_only_server_errors_is_reported() {
     for (error, expected) in [
-        ("500 not leader", vec![ExcuseKind::Follower; 2]),
+        ("500 not leader", vec![ExcuseKind::AllowedRejection; 2]),
         ("421 not leader", vec![]),
     ] {
         let finished =
@@ -189,7 +189,7 @@ fn a_store_that_stops_accepting_fresh_keys_is_reported() {
     let verdict = verdict_of(&finished);
     assert_eq!(
         (verdict.exit_code, verdict.excused[0].excuse),
-        (exit::VALID, ExcuseKind::FullStore)
+        (exit::VALID, ExcuseKind::AllowedRejection)
     );
 }
 

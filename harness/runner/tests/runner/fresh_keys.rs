@@ -108,7 +108,7 @@ fn a_key_may_be_unreadable_only_if_its_write_got_the_same_rejection() {
             summary
                 .excused
                 .iter()
-                .any(|one| one.excuse == ExcuseKind::AbsentKey),
+                .any(|one| one.excuse == ExcuseKind::AllowedRejection),
             expected == 0
         );
     }
@@ -191,7 +191,7 @@ fn a_store_with_few_slots_is_unknown_and_keeps_its_counterexample() {
     let summary = finished.summarize(&Default::default());
     assert_eq!(
         (summary.exit_code, summary.excused[0].excuse),
-        (2, ExcuseKind::SharedSlots)
+        (2, ExcuseKind::SharedData)
     );
     assert!(
         summary.excused[0]
