@@ -15,6 +15,7 @@ jobs:
           - tests
           - disk rates conformance systems engines hosts unprivileged overloaded
           - sweep responses relay images
+          - simulated agreement
           - manual builds
           - package
           - libraries

@@ -78,7 +78,11 @@ fn main() -> io::Result<ExitCode> {
         }
         None => {
             options.test_threads.get_or_insert(4);
-            simulated_trials().into_iter().chain(real_trials()).collect()
+            let mut trials = simulated_trials();
+            if !std::env::var("CONFORMANCE_MODE").is_ok_and(|mode| mode == "simulated") {
+                trials.extend(real_trials());
+            }
+            trials
         }
     };
     Ok(libtest_mimic::run(&options, trials).exit_code())

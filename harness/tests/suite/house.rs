@@ -296,3 +296,31 @@ fn engine_and_environments_do_not_print() {
         }
     }
 }
+
+#[test]
+fn external_clusters_can_run_in_virtual_time() {
+    // These wait for pipes, disks and programs, which a simulation does not have or does not schedule.
+    const IN_REAL_TIME: [&str; 4] = [
+        "checker.rs",
+        "environment/logs.rs",
+        "outside_reads.rs",
+        "recording.rs",
+    ];
+    let banned = regex::Regex::new(
+        r"use std::time::.*Instant|std::thread::(spawn|sleep)|use std::(thread|sync::.*mpsc)",
+    );
+    let (banned, mut files) = (banned.expect("a valid pattern"), Vec::new());
+    sources(&root().join("harness/external/src"), &mut files);
+    for file in files
+        .iter()
+        .filter(|file| !IN_REAL_TIME.iter().any(|name| file.ends_with(name)))
+    {
+        let text = std::fs::read_to_string(file).expect("a source file");
+        assert_eq!(
+            banned.find(&text).map(|found| found.as_str()),
+            None,
+            "{}: use perjury_runtime",
+            file.display()
+        );
+    }
+}
