@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use crate::breakage::Breakage;
 use crate::dialect::{self, Dialect};
 use crate::habit::{BROKEN_TOOLS, FOLLOWER_HABITS, HABITS, Habit, LAG_HABITS};
 use crate::known::{self, Known};
@@ -75,14 +76,8 @@ pub enum Bug {
     IgnoresRequestIds,
     /// The same after a restart.
     ForgetsRequestIds,
-    /// From some time on, these get only server errors.
-    WritesFailForGood,
-    ReadsFailForGood,
-    NodeFailsForGood,
-    /// The same for the workload's last function.
-    FunctionFailsForGood,
-    /// After a restart, nine of ten operations get a server error.
-    MostFailAfterRestart,
+    /// See [`Breakage`].
+    StopsServing,
     /// A leader that is cut off from its peers keeps serving reads. Only `failover` has cases with it.
     DeposedLeaderReads,
     /// A restarted follower is ready, but responds to no operation. Only `dialect` has cases with it.
@@ -201,8 +196,7 @@ impl Bug {
         Self::FailedWriteApplied, Self::CasIgnoresPrecondition, Self::Duplicate, Self::TwoLockHolders,
         Self::EndlessCompaction, Self::NeverListensAgain, Self::NeverReadyAgain, Self::ErrorsAfterRestart,
         Self::NoWritesAfterRestart, Self::CannotRestart, Self::Crash, Self::SilentDivergence, Self::SilentCorruption,
-        Self::IgnoresRequestIds, Self::ForgetsRequestIds, Self::WritesFailForGood, Self::ReadsFailForGood, Self::NodeFailsForGood,
-        Self::FunctionFailsForGood, Self::MostFailAfterRestart,
+        Self::IgnoresRequestIds, Self::ForgetsRequestIds, Self::StopsServing,
     ];
 
     /// The workloads in which the store can name a witness of this bug.
@@ -215,9 +209,6 @@ impl Bug {
             ],
             Self::NoReplication => &[Register, Cas, Append, Set, Counter, TxnAppend, Scan, TxnScan],
             Self::IgnoresRequestIds | Self::ForgetsRequestIds => &[Append, Set, Guests],
-            Self::FunctionFailsForGood => &[Cas, Delete, Queue, Lock, Watch, Guests],
-            Self::MostFailAfterRestart => &[Register, Cas, Append, Set, Counter, TxnAppend, Scan],
-            Self::ReadsFailForGood => &[Register, Cas, Append, Set, Counter, Kafka, Scan],
             Self::LossDuringCatchUp => &[Set, Counter],
             Self::DeposedLeaderReads | Self::HungFollower => &[Register, Cas, Append, Set, Counter],
             Self::SurvivedPanic | Self::FatalPanic | Self::FatalSignal => &[Register],
@@ -240,8 +231,7 @@ impl Bug {
             Self::NoWritesAfterRestart | Self::Crash => {
                 &[Register, Cas, Append, Set, Queue, Kafka, Rows, Scan, Guests]
             }
-            Self::WritesFailForGood
-            | Self::NodeFailsForGood
+            Self::StopsServing
             | Self::NeverListensAgain
             | Self::NeverReadyAgain
             | Self::ErrorsAfterRestart
@@ -274,10 +264,7 @@ impl Bug {
     fn needs_restart(self) -> bool {
         matches!(
             self,
-            Self::LostOnRestart
-                | Self::NoWritesAfterRestart
-                | Self::ForgetsRequestIds
-                | Self::MostFailAfterRestart
+            Self::LostOnRestart | Self::NoWritesAfterRestart | Self::ForgetsRequestIds
         ) || self.breaks_one_node()
             || self.is_silent()
     }
@@ -298,9 +285,16 @@ impl Bug {
 impl Case {
     pub fn generate(seed: u64) -> Self {
         let mut random = Random::new(seed, Stream::Case);
-        // Every workload can lose a write, and most can read a stale value, so those bugs get more cases.
-        let bugs = [Bug::ALL, &[Bug::LostWrite; 5], &[Bug::StaleRead; 2]].concat();
-        let bug = random.percent(42).then(|| random.pick(&bugs));
+        // These bugs have many forms, so they get more cases.
+        let bugs = [
+            Bug::ALL,
+            &[Bug::LostWrite; 5],
+            &[Bug::StaleRead; 2],
+            &[Bug::LostOnRestart],
+            &[Bug::StopsServing; 9],
+        ]
+        .concat();
+        let bug = random.percent(50).then(|| random.pick(&bugs));
         let workloads = [
             Workload::ALL,
             &[
@@ -372,9 +366,13 @@ impl Case {
             return case;
         }
         case.speed = Speed::generate(seed);
-        if case.is(Bug::FunctionFailsForGood) {
-            // The last few attempts of a function prove nothing.
-            case.bug_onset_ms /= 2;
+        if let Some(breakage) = case.breakage() {
+            // The store has served for a while, and then fails for a while.
+            (case.bug_onset_ms, case.fault_at_ms, case.heal_at_ms) = (1_800, 1_500, 1_900);
+            case.time_limit_ms = 4_000;
+            if breakage.needs_restart {
+                case.fault = Fault::Kill;
+            }
         }
         if case.workload.has_model() {
             case.bug_onset_ms = MODEL_OPENING_MS;
@@ -438,9 +436,7 @@ impl Case {
             BareMessages => is(&[Kafka]) && is_legal && !self.has(LargeNumbers),
             // A single storage node has no peer to differ from.
             StorageRole
-                if self.is(Bug::SilentDivergence)
-                    || self.is(Bug::NodeFailsForGood)
-                    || self.has(Elections) =>
+                if self.is(Bug::SilentDivergence) || self.is(Bug::StopsServing) || self.has(Elections) =>
             {
                 false
             }
@@ -476,6 +472,7 @@ impl Case {
             DriverHangs | DriverExits | DriverContradictsItself => {
                 self.uses_driver && !self.has_any(BROKEN_TOOLS) && !self.has(VeryLateRedelivery)
             }
+            NamesItsNode | ReportsTerm => is_http && !self.has(BareBodies),
             Overloaded => true,
             CheckerCrashes => is(&[Rows]),
             ReportsLeader | ShortTerms => self.has(Elections),
@@ -512,6 +509,11 @@ impl Case {
 
     pub fn is(&self, bug: Bug) -> bool {
         self.bug == Some(bug)
+    }
+
+    pub fn breakage(&self) -> Option<Breakage> {
+        self.is(Bug::StopsServing)
+            .then(|| Breakage::generate(self.seed, self.workload))
     }
 
     pub fn known(&self) -> Option<Known> {
@@ -579,7 +581,7 @@ impl Case {
             // An indeterminate write ends a program.
             || (self.workload == Workload::Table && self.speed == Speed::Stalls)
             // A limit or the load may explain these.
-            || matches!(self.bug, Some(Bug::EndlessCompaction | Bug::FunctionFailsForGood | Bug::MostFailAfterRestart))
+            || matches!(self.bug, Some(Bug::EndlessCompaction | Bug::StopsServing))
             || self.has(Habit::Overloaded) && self.bug.is_some()
             || (self.has(Habit::BareMessages) && self.has(Habit::OffsetGaps))
     }
@@ -600,6 +602,9 @@ impl fmt::Display for Case {
         match self.bug {
             Some(bug) => write!(f, "bug {bug:?}")?,
             None => write!(f, "no bug")?,
+        }
+        if let Some(breakage) = self.breakage() {
+            write!(f, " {breakage:?}")?;
         }
         write!(
             f,

@@ -54,7 +54,7 @@ pub fn write(case: &Case, folder: &Folder) -> io::Result<String> {
             Workload::Lock => " --keys 3",
             _ => " --keys 2",
         };
-        line.extend(case.load.iter().map(|option| option.arguments()));
+        line.extend(case.load.iter().map(|option| option.arguments(case)));
         line += match case.fault {
             Fault::None => "",
             Fault::Generated => " --nemesis kill,pause --interval 700ms",

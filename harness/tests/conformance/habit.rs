@@ -103,6 +103,10 @@ pub enum Habit {
     LimitedRoom,
     /// There are no time limits, so faults wait for failovers.
     DefaultTiming,
+    /// Successes have a field with the number of the node.
+    NamesItsNode,
+    /// They have a number that grows with each restart.
+    ReportsTerm,
     /// The control node gets a fifth of a processor. Only a simulation has this.
     Overloaded,
 }
@@ -153,11 +157,11 @@ pub const HABITS: &[(Habit, u64)] = &[
     (Habit::DataChecks, 30),
     (Habit::Idempotent, 40),
     (Habit::CreatesObjects, 40),
-    (Habit::Login, 15),
-    (Habit::PublicReads, 40),
+    (Habit::Login, 20),
+    (Habit::PublicReads, 50),
     (Habit::SessionsInMemory, 70),
     (Habit::TokensExpire, 40),
-    (Habit::DenialIs400, 40),
+    (Habit::DenialIs400, 50),
     (Habit::RenewsLogin, 65),
     (Habit::DefaultKeys, 40),
     (Habit::FixedKeys, 25),
@@ -166,6 +170,8 @@ pub const HABITS: &[(Habit, u64)] = &[
     (Habit::ShortTerms, 15),
     (Habit::DefaultTiming, 20),
     (Habit::Overloaded, 8),
+    (Habit::NamesItsNode, 40),
+    (Habit::ReportsTerm, 40),
 ];
 
 pub const FOLLOWER_HABITS: &[Habit] = &[

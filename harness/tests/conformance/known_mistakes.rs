@@ -32,7 +32,7 @@ pub static KNOWN_MISTAKES: [KnownMistake; 3] = [
     KnownMistake {
         cause: "a short run can be valid although one function has stopped succeeding",
         mistake: Mistake::MissedViolation,
-        case: "FunctionFailsForGood",
+        case: "StopsServing",
         output: "VALID",
         tolerated: 5,
     },

@@ -41,9 +41,11 @@ impl Load {
         Self::ValueSize, Self::ColdKeys, Self::Deletes, Self::Aborts, Self::Reconnects, Self::TxnPause, Self::EquivalentRequests,
     ];
 
-    pub fn arguments(self) -> &'static str {
+    pub fn arguments(self, case: &Case) -> &'static str {
         match self {
-            Self::ValueSize => " --value-size 4KiB",
+            // Above 4 KiB, the size excuses some failures.
+            Self::ValueSize if case.bug_needs.is_some() || case.target == 2 => " --value-size 5KiB",
+            Self::ValueSize => " --value-size 1KiB",
             Self::ColdKeys => " --cold-keys 8",
             Self::Deletes => " --deletes 25%",
             Self::Aborts => " --aborts 20%",

@@ -5,6 +5,7 @@
 //! store's nodes, its driver and its checker. `README.md` describes the stores.
 
 mod behaviours;
+mod breakage;
 mod campaign;
 mod case;
 mod convergence;

@@ -1,6 +1,7 @@
 //! A node of the store: its HTTP interface, its habits on the wire, and the bugs that concern the process.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,6 +12,7 @@ use perjury_runtime::Instant;
 use perjury_runtime::thread::{self, sleep};
 use serde_json::{Value, json};
 
+use crate::breakage::Symptom;
 use crate::case::{Bug, Case, Workload};
 use crate::election::{Election, Role};
 use crate::habit::Habit;
@@ -30,6 +32,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const ERROR_PERIOD: u64 = 20;
 
 const LARGE_REQUEST_BYTES: usize = 1024;
+
+/// A shared file with a byte for each restart.
+const RESTARTS: &str = "restarts";
 
 struct Node {
     case: Case,
@@ -63,11 +68,11 @@ pub fn main(case: Case, arguments: &[String]) -> io::Result<()> {
     let marker = Path::new(data).join("listened");
     let is_restarted = marker.exists();
     if is_restarted {
-        Sessions {
-            case: &case,
-            shared: shared.as_ref(),
-        }
-        .on_restart()?;
+        File::options()
+            .create(true)
+            .append(true)
+            .open(Path::new(shared).join(RESTARTS))?
+            .write_all(b".")?;
         replica.execute(Request {
             f: RESTART.to_owned(),
             ..Request::default()
@@ -282,8 +287,12 @@ impl Node {
     fn sessions(&self) -> Sessions<'_> {
         Sessions {
             case: &self.case,
-            shared: &self.shared,
+            restarts: self.restarts(),
         }
+    }
+
+    fn restarts(&self) -> u64 {
+        self.shared.join(RESTARTS).metadata().map_or(0, |file| file.len())
     }
 
     fn leader(&self) -> usize {
@@ -353,15 +362,17 @@ impl Node {
         }
     }
 
-    /// Returns `None` if the client gives up first.
+    /// Returns `None` to close the connection, as after the client has given up.
     fn operate_or_wait(&self, request: &Request, stream: &Stream) -> Option<(u16, Value)> {
-        let hangs = self.is_restarted && self.case.is(Bug::HungFollower);
+        let mut hangs = self.is_restarted && self.case.is(Bug::HungFollower);
         let blocks = request.f == "dequeue" && !request.is_probe() && self.case.has(Habit::BlockingDequeues);
         loop {
             if !hangs {
-                let (status, body) = self.operate(request.clone());
-                if !blocks || body != json!({"value": null}) {
-                    return Some((status, body));
+                match self.operate(request.clone()) {
+                    Err(Symptom::ClosedConnection) => return None,
+                    Err(_) => hangs = true,
+                    Ok((_, body)) if blocks && body == json!({"value": null}) => {}
+                    Ok(response) => return Some(response),
                 }
             }
             stream.stays_quiet(POLL_INTERVAL).then_some(())?;
@@ -409,16 +420,17 @@ impl Node {
         error(status, message)
     }
 
-    fn operate(&self, mut request: Request) -> (u16, Value) {
+    /// The error is a symptom without a response.
+    fn operate(&self, mut request: Request) -> Result<(u16, Value), Symptom> {
         let case = &self.case;
         if self.is_restarted && case.is(Bug::ErrorsAfterRestart) {
-            return error(500, "the log is corrupt");
+            return Ok(error(500, "the log is corrupt"));
         }
         if self.is_starting() {
-            return error(421, "starting");
+            return Ok(error(421, "starting"));
         }
         if !self.modes.lock().expect("no panic").is_empty() {
-            return error(503, "maintenance");
+            return Ok(error(503, "maintenance"));
         }
         if let Some(failures) = &self.failures {
             failures.lock().expect("no panic").on_request(&request);
@@ -434,7 +446,7 @@ impl Node {
             Role::Deposed { silence } if case.is(Bug::DeposedLeaderReads) && request.is_read() => {
                 request.staleness_ms = Some(silence.as_millis() as u64);
             }
-            _ => return self.reject(role),
+            _ => return Ok(self.reject(role)),
         }
         let spoiled = if self.sometimes(Habit::ErrorBodies) {
             Some(error(200, "no leader"))
@@ -447,14 +459,17 @@ impl Node {
         };
         // Such an error says nothing about the effect, so half of them have one.
         if let Some(response) = spoiled.clone().filter(|_| random().is_multiple_of(2)) {
-            return response;
+            return Ok(response);
         }
         let f = request.f.clone();
-        let response = self.encode(&f, self.execute(request));
+        let response = match self.execute(request) {
+            Reply::Broken(symptom @ (Symptom::Hang | Symptom::ClosedConnection)) => return Err(symptom),
+            reply => self.encode(&f, reply),
+        };
         if self.sometimes(Habit::ErrorsAfterEffect) {
-            return error(500, "replication timed out");
+            return Ok(error(500, "replication timed out"));
         }
-        spoiled.unwrap_or(response)
+        Ok(spoiled.unwrap_or(response))
     }
 
     fn encode(&self, f: &str, reply: Reply) -> (u16, Value) {
@@ -462,9 +477,9 @@ impl Node {
         let reads_key = matches!(f, "read" | "members" | "scan");
         let mut result = match reply {
             Reply::Crash => os::exit(101),
-            Reply::Rejected => return error(421, "try again"),
+            Reply::Rejected | Reply::Broken(Symptom::Rejection) => return error(421, "try again"),
             Reply::NoSlot => return error(if has(Habit::FixedKeys) { 400 } else { 507 }, "no slot"),
-            Reply::Corrupt => return error(500, "checksum mismatch"),
+            Reply::Broken(_) => return error(500, "checksum mismatch"),
             Reply::Compacted => return error(410, "compacted"),
             Reply::PreconditionFailed
                 if f == "release" || self.case.uses_driver || self.case.workload.has_model() =>
@@ -497,11 +512,16 @@ impl Node {
         if has(Habit::NumbersAsStrings) {
             result = quote_numbers(result);
         }
-        match has(Habit::BareBodies) {
-            true => (200, result),
-            false if has(Habit::UndeclaredRejections) => (200, json!({"success": true, "value": result})),
-            false => (200, json!({ "value": result })),
+        if has(Habit::BareBodies) {
+            return (200, result);
         }
+        let fields = [
+            Some(("value", result)),
+            has(Habit::UndeclaredRejections).then(|| ("success", true.into())),
+            has(Habit::NamesItsNode).then(|| ("member", self.index.into())),
+            has(Habit::ReportsTerm).then(|| ("term", (2 + self.restarts()).into())),
+        ];
+        (200, fields.into_iter().flatten().collect())
     }
 }
 

@@ -30,6 +30,8 @@ pub enum Verdict {
 pub enum Mistake {
     FalsePositive,
     MissedViolation,
+    /// Unknown, although the clients observed a violation and nothing disturbed the run.
+    ExcusedViolation,
     /// Valid, although not every requested node was started.
     MissingNodes,
     /// A usage error, a panic, a signal, no end, or a cluster that never started.

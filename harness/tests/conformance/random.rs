@@ -14,6 +14,7 @@ pub enum Stream {
     Rejections,
     Simulation,
     Speed,
+    Breakage,
 }
 
 pub struct Random(ChaCha8Rng);

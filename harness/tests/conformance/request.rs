@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::breakage::Symptom;
 use crate::truth::Step;
 
 /// The function of the command that a node logs when it starts again.
@@ -43,8 +44,7 @@ pub enum Reply {
     Compacted,
     /// There is no room for the key.
     NoSlot,
-    /// A lasting server error.
-    Corrupt,
+    Broken(Symptom),
     Crash,
 }
 

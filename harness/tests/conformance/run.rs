@@ -67,15 +67,22 @@ impl Scenario for Case {
             _ => Verdict::Unknown,
         };
         let mut outcome = Outcome::of(truth, verdict, exit_code);
+        // The bug may begin while a model's calls are still made one at a time.
+        let mut excuses = stored["excused"].as_array().into_iter().flatten();
+        let is_in_opening = truth != Truth::Legal && excuses.any(|one| one["excuse"] == "wrong-model");
+        outcome.is_disturbed = self.is_disturbed() || is_in_opening;
         let is_cut_short = self.ending == Ending::Hunt && self.bug.is_some();
         outcome.mistake = match (truth, verdict) {
             _ if outcome.mistake.is_some() => outcome.mistake,
             _ if exit_code == Some(255) && journal.started.is_empty() => Some(Mistake::NoVerdict),
             (Truth::Unproven, Verdict::Valid) if is_cut_short => Some(Mistake::MissedViolation),
+            // A busy machine may disturb any real run.
+            (Truth::Violated, Verdict::Unknown) if !outcome.is_disturbed && mode == Mode::Simulated => {
+                Some(Mistake::ExcusedViolation)
+            }
             (_, Verdict::Valid) if journal.started.len() != NODES => Some(Mistake::MissingNodes),
             _ => recheck(self, &folder, &runs, exit_code)?,
         };
-        outcome.is_disturbed = self.is_disturbed();
         outcome.witness = witness.map(|witness| serde_json::to_string(witness).expect("JSON"));
         Ok(outcome.close(folder))
     }

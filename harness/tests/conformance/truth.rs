@@ -18,6 +18,9 @@ const JOURNAL: &str = "truth.jsonl";
 /// How long after its timeout, or after a fault, a dequeue may still be executed. The manual allows 2 s from the node's next response.
 const LATE_DEQUEUE_NS: u64 = 2_500_000_000;
 
+/// Fewer failed requests may be bad luck.
+const MIN_UNSERVED: usize = 12;
+
 /// Matches operations in a history.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Step {
@@ -48,7 +51,7 @@ pub enum Witness {
     },
     /// Some response was wrong. It counts if the clients got all responses.
     AnyResponse,
-    /// A node will never be usable again, which needs no operation to show.
+    /// A node has a lasting defect, which needs no particular operation to show.
     BrokenNode,
     /// A node has logged a line that the file forbids.
     LogLine,
@@ -63,6 +66,8 @@ pub enum Record {
     /// The bug changed the store's behaviour, whether or not a client can see it.
     Triggered,
     Witness(Witness),
+    /// A request failed because the store has stopped serving its kind.
+    Unserved,
 }
 
 /// Appends to the journal. Each record starts a new line, so one that a kill cuts off does not damage the next.
@@ -89,15 +94,19 @@ pub struct Journal {
 impl Journal {
     pub fn read(folder: &Path) -> Self {
         let text = std::fs::read_to_string(folder.join(JOURNAL)).unwrap_or_default();
-        let mut journal = Journal::default();
+        let (mut journal, mut unserved) = (Journal::default(), 0);
         for record in text.lines().filter_map(|line| serde_json::from_str(line).ok()) {
             match record {
                 Record::Started { node } => drop(journal.started.insert(node)),
                 Record::FirstOperation => journal.has_operations = true,
                 Record::Triggered => journal.is_triggered = true,
                 Record::Witness(witness) => journal.witnesses.push(witness),
+                Record::Unserved => unserved += 1,
             }
         }
+        journal
+            .witnesses
+            .extend((unserved >= MIN_UNSERVED).then_some(Witness::BrokenNode));
         journal
     }
 }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
+use crate::breakage::Symptom;
 use crate::case::{Bug, Case, Workload};
 use crate::habit::Habit;
 use crate::known::{self, Known};
@@ -91,7 +92,7 @@ impl State {
             Some(earlier) => earlier.clone(),
             None => self.execute(command),
         };
-        if let Some(id) = id.filter(|_| reply != Reply::Rejected) {
+        if let Some(id) = id.filter(|_| !matches!(reply, Reply::Rejected | Reply::Broken(_))) {
             self.replies.insert(id.clone(), reply.clone());
         }
         (reply, std::mem::take(&mut self.records))
@@ -121,10 +122,9 @@ impl State {
                 return Reply::Rejected;
             }
         }
-        if self.fails_for_good(command) {
-            self.records.push(Record::Triggered);
-            self.witness(Witness::BrokenNode);
-            return Reply::Corrupt;
+        if let Some(symptom) = self.symptom(command) {
+            self.records.extend([Record::Triggered, Record::Unserved]);
+            return Reply::Broken(symptom);
         }
         match &*request.f {
             "scan" if self.case.workload == Workload::Scan => self.scan(command),
@@ -163,21 +163,17 @@ impl State {
             .is_some_and(|first| command.at_ms >= first + self.case.bug_onset_ms)
     }
 
-    fn fails_for_good(&self, command: &Command) -> bool {
-        let request = &command.request;
-        let is_affected = match self.case.bug {
-            Some(Bug::WritesFailForGood) => !request.is_read(),
-            Some(Bug::ReadsFailForGood) => request.is_read() && !request.is_probe(),
-            Some(Bug::FunctionFailsForGood) => {
-                self.case.workload.definition().1.last() == Some(&&*request.f) && !request.is_probe()
-            }
-            Some(Bug::MostFailAfterRestart) => {
-                self.restarted_ms.is_some() && !command.random.is_multiple_of(10)
-            }
-            Some(Bug::NodeFailsForGood) => command.node == self.case.target,
-            _ => false,
+    fn symptom(&self, command: &Command) -> Option<Symptom> {
+        let breakage = self.case.breakage()?;
+        let has_begun = match breakage.needs_restart {
+            true => self.restarted_ms.is_some(),
+            false => self.is_after_onset(command),
         };
-        is_affected && self.is_after_onset(command)
+        let is_affected = has_begun
+            && (breakage.is_everywhere || command.node == self.case.target)
+            && (breakage.symptom != Symptom::MostlyErrors || !command.random.is_multiple_of(10))
+            && breakage.affects(&command.request);
+        is_affected.then_some(breakage.symptom)
     }
 
     fn has_slot(&self, key: &str) -> bool {
@@ -255,7 +251,10 @@ impl State {
         self.restarted_ms = Some(command.at_ms);
         if self.case.is(Bug::ForgetsRequestIds) {
             self.records.push(Record::Triggered);
-            self.replies.clear();
+            // A valid run has resent some operations after the restart, and these workloads show each duplicate.
+            if !std::mem::take(&mut self.replies).is_empty() && !self.case.workload.has_model() {
+                self.witness(Witness::BrokenNode);
+            }
         }
         if self.case.is(Bug::LostOnRestart) {
             self.records.push(Record::Triggered);
