@@ -157,37 +157,58 @@ impl Scripted {
     }
 
     pub fn run(self) -> io::Result<Finished> {
-        let folder = Folder::new(Mode::Simulated, "scripted")?;
-        let node = "PROGRAM as-node {{ name }} {{ http.listen }} {{ shared }}";
-        folder.write(
-            "store.toml",
-            self.file.replace("NODE", node).replace("PROGRAM", PROGRAM),
-        )?;
+        let mut folder = self.folder()?;
         let mut line = "test --system store.toml -t 2s --rate 40 --recovery-limit 4s --seed 1".to_owned();
         if !self.plan.is_empty() {
             folder.write("plan.json", json!({"steps": self.plan}).to_string())?;
             line += " --plan plan.json";
         }
         line += &self.options;
+        let result = self.simulation(&folder).run(&line)?;
+        let exit_code = result
+            .as_ref()
+            .map_or_else(|error| error.exit_code(), |run| run.summary.exit_code);
+        folder.simulated_run = result.ok();
+        Ok(Finished {
+            exit_code,
+            output: folder.read(OUTPUT),
+            summary: folder.simulated_run.as_ref().map(|run| run.summary.clone()),
+            folder,
+        })
+    }
+
+    /// Runs `perjury try` instead of a test.
+    pub fn try_file(self) -> io::Result<Finished> {
+        let folder = self.folder()?;
+        Ok(Finished {
+            exit_code: self.simulation(&folder).try_file("store.toml")?,
+            output: folder.read(OUTPUT),
+            summary: None,
+            folder,
+        })
+    }
+
+    fn folder(&self) -> io::Result<Folder> {
+        let folder = Folder::new(Mode::Simulated, "scripted")?;
+        let node = "PROGRAM as-node {{ name }} {{ http.listen }} {{ shared }}";
+        folder.write(
+            "store.toml",
+            self.file.replace("NODE", node).replace("PROGRAM", PROGRAM),
+        )?;
+        Ok(folder)
+    }
+
+    fn simulation(self, folder: &Folder) -> Simulation<'_> {
         let (slowdown, interrupt_after, clusters) = (self.slowdown, self.interrupt_after, Mutex::default());
         let programs = Rc::new(move |words: &[String], stdio| match words {
             [role, name, listen, shared] if role == "as-node" => self.serve(&clusters, name, listen, shared),
             _ => (self.program)(words, stdio),
         });
-        let simulation = Simulation {
+        Simulation {
             slowdown,
             interrupt_after,
             ..Simulation::new(folder.path(), programs)
-        };
-        let result = simulation.run(&line)?;
-        Ok(Finished {
-            exit_code: result
-                .as_ref()
-                .map_or_else(|error| error.exit_code(), |run| run.summary.exit_code),
-            output: folder.read(OUTPUT),
-            summary: result.ok().map(|run| run.summary),
-            folder,
-        })
+        }
     }
 
     fn serve(

@@ -214,7 +214,8 @@ impl Supervised for Program {
         match command {
             SupervisorCommand::Terminate => {
                 let exit = Box::new(|| world().exit(None, Some(SIGTERM)));
-                world().scheduler.spawn_in(self.0, exit);
+                let handler = world().take_sigterm_handler(self.0);
+                world().scheduler.spawn_in(self.0, handler.unwrap_or(exit));
             }
             SupervisorCommand::WriteBack => {}
             other => panic!("a simulation has no fault that needs {other:?}"),

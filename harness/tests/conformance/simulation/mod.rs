@@ -8,6 +8,7 @@ mod machine;
 pub mod network;
 mod options;
 mod scheduler;
+mod trial;
 pub mod world;
 
 use std::path::Path;

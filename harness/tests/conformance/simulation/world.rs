@@ -24,6 +24,7 @@ struct Process {
     node: Node,
     log: Option<File>,
     on_end: Box<dyn FnOnce(Report)>,
+    on_sigterm: Option<Box<dyn FnOnce()>>,
 }
 
 pub struct World {
@@ -98,9 +99,15 @@ impl World {
         on_end: Box<dyn FnOnce(Report)>,
     ) -> ProcessId {
         let (id, programs) = (self.scheduler.add_process(), Rc::clone(&self.programs));
-        self.processes
-            .borrow_mut()
-            .insert(id, Process { node, log, on_end });
+        self.processes.borrow_mut().insert(
+            id,
+            Process {
+                node,
+                log,
+                on_end,
+                on_sigterm: None,
+            },
+        );
         let main = move || {
             let code = programs(&arguments, stdio).unwrap_or_else(|error| {
                 world().log(&format!("Error: {error}"));
@@ -110,6 +117,17 @@ impl World {
         };
         self.scheduler.spawn_in(id, Box::new(main));
         id
+    }
+
+    /// The current process runs this on SIGTERM, instead of ending.
+    pub fn handle_sigterm(&self, handler: impl FnOnce() + 'static) {
+        let mut processes = self.processes.borrow_mut();
+        let process = processes.get_mut(&self.scheduler.current_process());
+        process.expect("a running process").on_sigterm = Some(Box::new(handler));
+    }
+
+    pub fn take_sigterm_handler(&self, process: ProcessId) -> Option<Box<dyn FnOnce()>> {
+        self.processes.borrow_mut().get_mut(&process)?.on_sigterm.take()
     }
 
     pub fn kill(&self, process: ProcessId) {
