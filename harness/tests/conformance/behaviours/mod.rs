@@ -1,15 +1,59 @@
 //! Particular behaviours of stores, each with the result that it must get.
 
+/// Defines a module's `trials`, which are named after it and these functions.
+macro_rules! trials {
+    ($($test:ident),* $(,)?) => {
+        pub fn trials() -> Vec<libtest_mimic::Trial> {
+            vec![$(super::trial(module_path!(), stringify!($test), $test)),*]
+        }
+    };
+}
+
+mod copies;
+mod data_checks;
+mod fresh_keys;
+mod guarantees;
+mod load;
+mod logs;
+mod messaging;
+mod models;
+mod own_faults;
+mod ranges;
+mod recovery;
+mod routing;
+mod service;
+mod setup;
+mod shutdown;
+mod support;
+mod try_system;
+
 use libtest_mimic::Trial;
 
-use crate::scripted::Scripted;
-
 pub fn trials() -> Vec<Trial> {
-    vec![Trial::test("simulated::a_correct_store_survives_a_kill", || {
-        Scripted::new(|call| call.execute())
-            .kill(500, &["n1"])
-            .run()?
-            .expect(0, &["1 fault"]);
+    let subjects = [
+        copies::trials(),
+        data_checks::trials(),
+        fresh_keys::trials(),
+        guarantees::trials(),
+        load::trials(),
+        logs::trials(),
+        messaging::trials(),
+        models::trials(),
+        own_faults::trials(),
+        ranges::trials(),
+        recovery::trials(),
+        routing::trials(),
+        setup::trials(),
+        shutdown::trials(),
+        try_system::trials(),
+    ];
+    subjects.into_iter().flatten().collect()
+}
+
+fn trial(module: &str, name: &str, test: fn()) -> Trial {
+    let subject = module.rsplit("::").next().unwrap_or_default();
+    Trial::test(format!("simulated::{subject}::{name}"), move || {
+        test();
         Ok(())
-    })]
+    })
 }

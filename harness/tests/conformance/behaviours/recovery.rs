@@ -1,0 +1,67 @@
+//! What a cluster has to show after a kill.
+
+use super::support::{Flag, correct, sleep};
+
+trials![
+    a_node_has_to_be_ready_again,
+    a_role_without_clients_has_to_listen_again,
+    processes_are_restarted_in_the_order_of_the_file,
+    a_fault_after_the_time_limit_is_a_gap,
+];
+
+fn a_node_has_to_be_ready_again() {
+    let store = |breaks: bool| {
+        let broken = Flag::default();
+        let is_broken = broken.clone();
+        correct()
+            .with_node("ready = 'PROGRAM {{ name }}'")
+            .with_start(move |node| _ = broken.set(breaks && node.is_restarted))
+            .with_command(move |words| (u8::from(words == ["n2"] && is_broken.is_set()), String::new()))
+            .kill(500, &["n2"])
+    };
+    store(false).gets(0, &[]).prints(&["1 fault"]);
+    store(true).gets(1, &["not-recovered"]);
+}
+
+fn a_role_without_clients_has_to_listen_again() {
+    let store = |delay_ms: u64| {
+        let storage = "PROGRAM as-node {{ name }} {{ rpc.listen }} {{ shared }}";
+        let roles = format!(
+            "start_timeout = '4s'\n[role.gateway]\nstart = 'NODE'\n[role.storage]\nstart = '{storage}'"
+        );
+        correct()
+            .edit("count = 3\n", "")
+            .edit("start = \"NODE\"", &roles)
+            .with_start(move |node| sleep(delay_ms * u64::from(node.is_restarted)))
+            .kill(500, &["n2"])
+    };
+    store(0).gets(0, &[]);
+    store(600_000).gets(1, &["not-recovered"]);
+}
+
+/// The gateway exits unless its store has just started, which takes a while.
+fn processes_are_restarted_in_the_order_of_the_file() {
+    let started = Flag::default();
+    let has_started = started.clone();
+    correct()
+        .edit("count = 3", "count = 1")
+        .edit(
+            "start = \"NODE\"",
+            "[node.store]\nstart = 'NODE'\n[node.gateway]\nstart = 'PROGRAM'",
+        )
+        .with_start(move |_| {
+            sleep(500);
+            started.set(true);
+        })
+        .with_command(move |_| {
+            sleep(600_000 * u64::from(has_started.set(false)));
+            (1, "the store is down".into())
+        })
+        .options("-t 4s")
+        .kill(1000, &["n1"])
+        .gets(0, &[]);
+}
+
+fn a_fault_after_the_time_limit_is_a_gap() {
+    correct().kill(9000, &["n2"]).gets(2, &["fault-not-injected"]);
+}
