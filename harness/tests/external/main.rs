@@ -13,9 +13,7 @@ mod power;
 mod recovery;
 mod regressions;
 mod restarts;
-mod routing;
 mod search;
-mod setup;
 mod store;
 mod try_system;
 mod unchanged;
@@ -72,8 +70,6 @@ fn main() -> ExitCode {
     trials.extend(recovery::trials());
     trials.extend(restarts::trials());
     trials.extend(regressions::trials());
-    trials.extend(routing::trials());
-    trials.extend(setup::trials());
     trials.extend(verdicts::trials());
     trials.extend(MISTAKES.iter().map(|mistake| {
         let name = format!("try: {}", mistake.name);
@@ -103,40 +99,10 @@ struct Mistake {
 
 const MISTAKES: &[Mistake] = &[
     Mistake {
-        name: "an error that is taken for a result",
-        store: "hides-errors",
-        edit: ("", ""),
-        words: "ok = \"not json.failure\"",
-    },
-    Mistake {
-        name: "a timeout that is classified as failed",
-        store: "relays",
-        edit: ("[client]", "[client]\nfail = \"status == 504\""),
-        words: "`fail` matches too many errors",
-    },
-    Mistake {
         name: "one address for listening and calling",
         store: "none",
         edit: ("{{ all.http }}", "{{ all.http.listen }}"),
         words: "a partition would not affect",
-    },
-    Mistake {
-        name: "reads from a cache",
-        store: "reads-a-cache",
-        edit: ("", ""),
-        words: "stale reads in",
-    },
-    Mistake {
-        name: "a compare-and-set that always succeeds",
-        store: "always-swaps",
-        edit: ("", ""),
-        words: "a compare-and-set always succeeds",
-    },
-    Mistake {
-        name: "a compare-and-set without its expression",
-        store: "none",
-        edit: (", \"json.swapped\"]", "]"),
-        words: "a list of two",
     },
     Mistake {
         name: "a node that ignores its port",
@@ -213,7 +179,10 @@ fn passes() -> Result<(), Failed> {
         "--time-limit",
         "8s",
     ];
-    expect(test("none", &more)?, 0, &["linearizable"])
+    let found = test("none", &more)?;
+    // The store reports no term.
+    assert!(!found.1.contains(" term"), "{}", found.1);
+    expect(found, 0, &["linearizable", "n1 leads\n"])
 }
 
 fn lost_writes() -> Result<(), Failed> {

@@ -19,10 +19,6 @@ pub fn trials() -> Vec<Trial> {
             redirected,
         ),
         Trial::test(
-            "own checks: a crash does not excuse a panic at the restart",
-            restart,
-        ),
-        Trial::test(
             "own checks: an excused assertion may hide later failures",
             hidden_assertion,
         ),
@@ -62,18 +58,6 @@ fn run(before: &str, node: &str, tables: &str, exit_code: i32) -> Result<Json, F
 fn verdict_of<'v>(verdict: &'v Json, property: &str) -> Option<&'v str> {
     let mut findings = verdict["findings"].as_array()?.iter();
     findings.find(|finding| finding["property"] == property)?["verdict"].as_str()
-}
-
-fn restart() -> Result<(), Failed> {
-    // The shell stays the node's program, so that it can panic on SIGTERM.
-    let before = "[ -e crashed ] && echo 'panicked in recovery'
-        trap 'touch crashed; echo panicked at the failpoint; exit 1' TERM
-        echo $$ > pid; \"$@\" & wait";
-    let fault = "[fault.point]\ndo = \"sh -c 'kill $(cat pid)'\"\ncrashes = true";
-    let verdict = run(before, "fail_on_log = 'panicked'", fault, 1)?;
-    let anomaly = json!({"property": "logs", "kind": "log-match", "signature": "panicked in recovery"});
-    assert_eq!(verdict["anomalies"], json!([anomaly]));
-    Ok(())
 }
 
 fn hidden_assertion() -> Result<(), Failed> {

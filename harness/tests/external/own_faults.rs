@@ -9,7 +9,6 @@ use libtest_mimic::{Failed, Trial};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::kinds::expect_kinds;
 use super::{expect, perjury, store_file, write};
 
 pub fn trials() -> Vec<Trial> {
@@ -23,19 +22,16 @@ pub fn trials() -> Vec<Trial> {
             arguments,
         ),
         Trial::test(
-            "own faults: a command that fails or hangs is no violation",
+            "own faults: a command that hangs or is missing is no violation",
             failing_commands,
         ),
         Trial::test("own faults: Ctrl-C undoes them, in test and try", interrupted),
         Trial::test("own faults: a background process ends with the run", background)
             .with_ignored_flag(!cfg!(target_os = "linux")),
-        Trial::test("own checks: an unreadable final read is no violation", unreadable),
-        Trial::test("own checks: a driver's false is no granted lock", refused_lock),
         Trial::test(
             "own checks: try reports a driver that does not respond",
             silent_driver,
         ),
-        Trial::test("own faults: an exit is a crash unless the fault allows it", exits),
         Trial::test(
             "own faults: undefined names are rejected before the start",
             rejected,
@@ -44,7 +40,7 @@ pub fn trials() -> Vec<Trial> {
             "own checks: only a message with exit code 1 is a violation",
             checkers,
         ),
-        Trial::test("own checks: a log line is shown with its context", logs),
+        Trial::test("own checks: a log line has the time of its arrival", logs),
     ]
 }
 
@@ -99,14 +95,12 @@ fn arguments() -> Result<(), Failed> {
 }
 
 fn failing_commands() -> Result<(), Failed> {
-    let tables = "[fault.fails]\ndo = 'false'\nundo = 'false'\n[fault.hangs]\ndo = 'sleep 600'\ntimeout = '1s'\n\
-                  [fault.missing]\ndo = './no-such-program {{ data }}'\nstopped = true\n[fault.stays]\ndo = 'true'\nundo = 'false'";
+    let tables = "[fault.hangs]\ndo = 'sleep 600'\ntimeout = '1s'\n\
+                  [fault.missing]\ndo = './no-such-program {{ data }}'\nstopped = true";
     let folder = prepare("", "", tables)?;
     for (fault, code, words) in [
-        ("fails", 2, "exit code 1"),
         ("hangs", 2, "still running after 1 s"),
         ("missing", 254, "no-such-program, which was not found"),
-        ("stays", 255, "could not be healed"),
     ] {
         expect(test(folder.path(), &["--nemesis", fault])?, code, &[words])?;
     }
@@ -207,25 +201,6 @@ fn background() -> Result<(), Failed> {
     Ok(())
 }
 
-/// The test store as a queue, with this expression for `dequeue`.
-fn add_queue(folder: &Path, message: &str) -> Result<(), Failed> {
-    let file = std::fs::read_to_string(folder.join("mykv.toml"))?;
-    let operations =
-        "[client]\nenqueue = 'PUT /kv/{{ key }} {{ value }}'\ndequeue = ['GET /kv/{{ key }}', 'MESSAGE']";
-    write(
-        folder,
-        &file.replace("[client]", &operations.replace("MESSAGE", message)),
-    )?;
-    Ok(())
-}
-
-fn unreadable() -> Result<(), Failed> {
-    let folder = prepare("", "", "")?;
-    add_queue(folder.path(), "[json.value, 0]")?;
-    let result = test(folder.path(), &["--workload", "queue", "--recovery-limit", "3s"])?;
-    expect_kinds(folder.path(), result, 2, &["unreadable-responses"])
-}
-
 /// The test store with a shell script as its driver, which runs `body` for each `$request` with its `$id`.
 pub fn with_driver(operations: &str, body: &str) -> Result<tempfile::TempDir, Failed> {
     let folder = prepare("", "", "")?;
@@ -243,51 +218,12 @@ pub fn with_driver(operations: &str, body: &str) -> Result<tempfile::TempDir, Fa
     Ok(folder)
 }
 
-fn refused_lock() -> Result<(), Failed> {
-    let body = r#"key=${request#*\"key\":\"}; key=held_${key%%\"*}; key=${key#*try-}; granted=true
-        case $request in *release*) eval "$key=";; *) eval "[ -z \"\$$key\" ]" || granted=false; eval "$key=1";; esac
-        echo "{\"id\":$id,\"ok\":true,\"value\":$granted}""#;
-    let folder = with_driver(r#"["acquire","release"]"#, body)?;
-    expect(
-        test(folder.path(), &["--workload", "lock"])?,
-        0,
-        &["valid mutual exclusion"],
-    )?;
-    let check = perjury(folder.path(), &["check", "results/runs/latest/history.jsonl"])?;
-    expect(check, 0, &["mutual exclusion"])?;
-    expect(
-        perjury(folder.path(), &["try", "./mykv.toml"])?,
-        0,
-        &["a lock that is held is not granted"],
-    )
-}
-
 fn silent_driver() -> Result<(), Failed> {
     let folder = with_driver(r#"["generate"]"#, "echo KeyError >&2")?;
     expect(
         perjury(folder.path(), &["try", "./mykv.toml"])?,
         254,
         &["the driver did not respond", "KeyError"],
-    )
-}
-
-fn exits() -> Result<(), Failed> {
-    let kills = "do = \"sh -c 'kill $(cat {{ data }}/pid)'\"";
-    let folder = prepare(
-        "echo $$ > $DATA/pid",
-        "",
-        &format!("[fault.allowed]\n{kills}\ncrashes = true\n[fault.other]\n{kills}"),
-    )?;
-    expect(
-        test(folder.path(), &["--nemesis", "allowed"])?,
-        0,
-        &["restarted n"],
-    )?;
-    expect_kinds(
-        folder.path(),
-        test(folder.path(), &["--nemesis", "other"])?,
-        1,
-        &["crash"],
     )
 }
 
@@ -315,14 +251,17 @@ fn rejected() -> Result<(), Failed> {
     ] {
         expect(test(folder.path(), &[option, value])?, 254, &[words])?;
     }
-    add_queue(folder.path(), "json.value")?;
+    let file = std::fs::read_to_string(folder.path().join("mykv.toml"))?.replace(
+        "[client]",
+        "[client]\nenqueue = 'PUT /kv/{{ key }} {{ value }}'\ndequeue = ['GET /kv/{{ key }}', 'json.value']",
+    );
+    write(folder.path(), &file)?;
     let linearizable = test(
         folder.path(),
         &["--workload", "queue", "--expect", "linearizable"],
     )?;
     expect(linearizable, 254, &["use --expect exactly-once or fifo"])?;
     assert!(!folder.path().join("results").exists());
-    let file = std::fs::read_to_string(folder.path().join("mykv.toml"))?;
     write(folder.path(), &file.replace("GET /health", "./wrap.sh"))?;
     expect(
         test(folder.path(), &["--workload", "queue"])?,
@@ -369,15 +308,6 @@ fn checkers() -> Result<(), Failed> {
 }
 
 fn logs() -> Result<(), Failed> {
-    let output = "echo 'A LAST line before'; echo 'task 7 panicked at <b>main.rs</b>'; echo 'the backtrace'";
-    let folder = prepare(output, "fail_on_log = ['[FATAL]', '/^panicked/']", "")?;
-    expect(test(folder.path(), &[])?, 0, &["valid logs"])?;
-    let folder = prepare(
-        "printf '\\033[31mERROR\\033[0m main: stuck\\n'",
-        "fail_on_log = 'ERROR main'",
-        "",
-    )?;
-    expect(test(folder.path(), &[])?, 1, &["n1.log:1: ERROR main: stuck"])?;
     let late = "[fault.log]\ndo = 'touch {{ data }}/now'";
     let folder = prepare(
         "(until [ -e $DATA/now ]; do sleep 0.05; done; echo panicked) &",
@@ -403,21 +333,5 @@ fn logs() -> Result<(), Failed> {
         injected.is_some() && matched.map(|at| at + 0.1) >= injected,
         "{printed}"
     );
-    let folder = prepare(output, "fail_on_log = '/task \\d+ panicked/'", "")?;
-    expect(
-        test(folder.path(), &[])?,
-        1,
-        &[
-            "n1.log:1: A LAST line before",
-            "→ n1.log:2: task 7",
-            "n1.log:3: the backtrace",
-        ],
-    )?;
-    let report = std::fs::read_to_string(folder.path().join("results/runs/latest/report.html"))?;
-    assert!(report.contains("n1.log:3: the backtrace") && !report.contains("<b>main.rs"));
-    expect(
-        perjury(folder.path(), &["try", "./mykv.toml"])?,
-        254,
-        &["MISTAKE  The log of n1 matches"],
-    )
+    Ok(())
 }

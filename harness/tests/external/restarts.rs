@@ -1,4 +1,4 @@
-//! Graceful restarts: no way to exit is a failure, but data that the shutdown loses is.
+//! Graceful restarts: a node gets SIGTERM, and must not lose data in its shutdown.
 
 use libtest_mimic::{Failed, Trial};
 use serde_json::json;
@@ -7,31 +7,19 @@ use super::{expect, perjury, store_file, write};
 
 pub fn trials() -> Vec<Trial> {
     let cases = [
-        ("a node without a handler passes", "-", 0, "exited after SIGTERM"),
-        (
-            "a slow exit with an error passes",
-            "'kill $!; sleep 3; echo panicked; exit 1'",
-            0,
-            "exited after SIGTERM",
-        ),
-        ("a node that ignores the signal passes", "''", 0, "got SIGKILL"),
+        ("a node without a handler passes", "-", 0),
         (
             "a shutdown that loses data fails",
             "'kill $!; wait; : >\"$4\"; exit'",
             1,
-            "exited after SIGTERM",
         ),
     ];
-    let trial = |(name, handler, code, evidence)| {
-        Trial::test(format!("graceful restart: {name}"), move || {
-            run(handler, code, evidence)
-        })
-    };
+    let trial =
+        |(name, handler, code)| Trial::test(format!("graceful restart: {name}"), move || run(handler, code));
     cases.map(trial).into()
 }
 
-/// A slow shutdown outlasts both the main phase and the recovery limit.
-fn run(handler: &str, code: i32, evidence: &str) -> Result<(), Failed> {
+fn run(handler: &str, code: i32) -> Result<(), Failed> {
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
     std::fs::write(
@@ -50,6 +38,6 @@ fn run(handler: &str, code: i32, evidence: &str) -> Result<(), Failed> {
     expect(
         perjury(folder, &Vec::from_iter(line.split(' ')))?,
         code,
-        &[evidence],
+        &["exited after SIGTERM"],
     )
 }

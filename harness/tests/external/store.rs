@@ -8,7 +8,6 @@ use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use nix::fcntl::{Flock, FlockArg};
 
@@ -98,29 +97,8 @@ impl Node {
         if path == "/health" {
             return (200, "{}".to_owned());
         }
-        let session = std::process::id().to_string();
-        if path == "/login" {
-            return (200, format!("{{\"token\":\"session-{session}\"}}"));
-        } else if self.mistake == "has-sessions" && !path.contains(&session) {
-            return (401, "log in again".to_owned());
-        }
-        if path == "/reset" {
-            return self.reset();
-        }
-        let follows = self.mistake == "last-leads" && self.peers.last() != Some(&self.address);
         if path == "/leader" {
-            let leads = match &*self.mistake {
-                "last-leads" => !follows,
-                "all-lead" => true,
-                _ => self.peers[0] == self.address,
-            };
-            return (200, format!("{{\"leads\":{leads}}}"));
-        }
-        if follows {
-            return (503, "not leader".to_owned());
-        }
-        if self.mistake == "relays" && self.peers[0] != self.address {
-            return self.relay(method, path, body);
+            return (200, format!("{{\"leads\":{}}}", self.peers[0] == self.address));
         }
         let key = path.rsplit('/').next().unwrap_or_default().to_owned();
         if method == "GET" {
@@ -132,9 +110,6 @@ impl Node {
                 Some(value) => (200, format!("{{\"value\":{value}}}")),
                 None => (404, "{}".to_owned()),
             };
-        }
-        if self.mistake == "hides-errors" && !self.majority() {
-            return (200, "{\"failure\":\"no majority\"}".to_owned());
         }
         let numbers: Vec<i64> = body
             .split_whitespace()
@@ -151,7 +126,7 @@ impl Node {
             }
             [old, new] => {
                 self.change(&key, |values| {
-                    swapped = self.mistake == "always-swaps" || values.get(&key) == Some(&old);
+                    swapped = values.get(&key) == Some(&old);
                     swapped && values.insert(key.clone(), new) != Some(new)
                 });
             }
@@ -179,19 +154,6 @@ impl Node {
         values
     }
 
-    /// Deletes the ordinary keys. The first request times out, and does that later.
-    fn reset(&self) -> (u16, String) {
-        let file = self.state.with_extension("");
-        if std::mem::replace(&mut *self.writes.lock().expect("nobody panics"), 1) > 0 {
-            return (200, String::new());
-        }
-        std::thread::spawn(move || {
-            std::thread::sleep(Duration::from_secs(2));
-            std::fs::remove_file(file)
-        });
-        (504, "timed out".to_owned())
-    }
-
     /// The cache, which keeps the first value that it saw for each key.
     fn cached(&self, key: &str) -> Values {
         let mut cache = self.cache.lock().expect("nobody panics");
@@ -201,38 +163,6 @@ impl Node {
             cache.insert(key.to_owned(), *value);
         }
         cache.clone()
-    }
-
-    fn majority(&self) -> bool {
-        let up = self.peers.iter().filter(|peer| TcpStream::connect(peer).is_ok());
-        up.count() * 2 > self.peers.len()
-    }
-
-    /// Forwards a request to the first node. After a short timeout it returns 504, although the request may still take effect.
-    fn relay(&self, method: &str, path: &str, body: &str) -> (u16, String) {
-        let ask = || -> std::io::Result<String> {
-            let mut stream = TcpStream::connect(&self.peers[0])?;
-            stream.set_read_timeout(Some(Duration::from_millis(300)))?;
-            let request = format!(
-                "{method} {path} HTTP/1.1\r\ncontent-length: {}\r\n\r\n{body}",
-                body.len()
-            );
-            stream.write_all(request.as_bytes())?;
-            let mut answer = vec![0; 4096];
-            let length = stream.read(&mut answer)?;
-            Ok(String::from_utf8_lossy(&answer[..length]).into_owned())
-        };
-        match ask() {
-            Ok(answer) => {
-                let status = answer
-                    .split_whitespace()
-                    .nth(1)
-                    .and_then(|word| word.parse().ok());
-                let text = answer.split_once("\r\n\r\n").map_or("", |(_, text)| text);
-                (status.unwrap_or(500), text.to_owned())
-            }
-            Err(_) => (504, "{\"error\":\"the first node does not answer\"}".to_owned()),
-        }
     }
 }
 

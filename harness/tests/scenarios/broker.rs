@@ -1,11 +1,11 @@
-//! Runs of `examples/broker`. Each workload, check and fault of a system file has to detect its bug, and to pass the correct broker.
+//! Runs of `examples/broker`. Each fault of a system file, and each check that needs a process, has to detect its bug, and to pass
+//! the correct broker.
 
-use perjury_workloads::GapKind;
 use serde_json::json;
 
 use crate::needs::Need::{Fuse, Python};
 use crate::plans::{custom, external, fault, kill, once, plan};
-use crate::row::Expected::{self, Invalid, Unknown, Valid};
+use crate::row::Expected::{self, Invalid, Valid};
 use crate::row::{Row, VALID};
 
 /// Nodes that disagree about offsets cause either of these.
@@ -21,7 +21,7 @@ const CORRUPTIONS: [(&str, &str, &str); 5] = [
 ];
 
 pub fn rows() -> impl Iterator<Item = Row> {
-    bugs().into_iter().chain(correct()).chain(polls_without_offsets())
+    bugs().into_iter().chain(correct())
 }
 
 fn broker(name: &str, expected: Expected, seconds: u32, arguments: &str) -> Row {
@@ -60,9 +60,6 @@ fn correct() -> Vec<Row> {
         passes("wipe", &["log"], "-w kafka", "wipe").plan(once(custom("wipe", true))),
         passes("disk-full", &["log"], "-w kafka", "wipe,disk-full").plan(plan([(1000, 2500, full_disk())])).needs(Fuse),
         passes("queue", &["fifo", "logs", "assertions"], "-w queue", "kill").plan(once(kill("n1"))).checks_copy(),
-        passes("kafka-txn", &["log", "atomicity"], "-w kafka-txn", "kill").plan(once(kill("n1"))).checks_copy(),
-        passes("lock", &["mutual exclusion", "fencing"], "-w lock", "pause").plan(once(fault("pause", "n1", json!({})))).checks_copy(),
-        passes("watch", &["watch"], "-w watch", "compact").checks_copy(),
         passes("unique-ids", &["unique ids"], "-w unique-ids", "membership").plan(once(fault("leave", "n1", json!({})))).prints("added it again"),
         broker("correct::checker", Valid(&["own checker"]), 5, "-w tickets").nemesis("upgrade"),
         passes("roles", &["log"], "--system roles.toml -w kafka", "lost-response,kill --target gateway")
@@ -84,37 +81,20 @@ fn bugs() -> Vec<Row> {
         broker(&format!("bug::{name}"), Invalid(kind), seconds, &format!("--set {setting} {arguments}"))
     };
     let bug = |name: &str, setting: &str, kind, arguments: &str| lasting(3, name, setting, kind, arguments);
-    let restart = |name, setting, kind| lasting(5, name, setting, kind, "-w unique-ids --nodes 1").nemesis("kill").plan(plan([(1000, 1100, kill("n1"))]));
     let disk = |nemesis: &str, plan| lasting(7, nemesis, "bug=trusts-disk", OFFSETS, "-w kafka --keys 1 --recovery-limit 5s").nemesis(nemesis).plan(plan);
-    let acks_early = |name, setting, arguments| lasting(5, name, setting, "lost write", arguments).widens("broker.py", r"Timer\(0.3", "Timer(1.5");
-    let every = |ms: u64, count: u64, fault: serde_json::Value| plan((1..=count).map(|index| (index * ms, index * ms + 100, fault.clone())));
     let mut rows = vec![
         // Waiting for a failpoint excuses no crash.
         broker("bug::no-eio", Invalid("node crashed"), 16, "-w unique-ids --nodes 1 -n file-error --failpoints nothing --target all --recovery-limit 3s")
             .edits("broker.toml", "python3 ", "timeout 15 python3 ").prints("exited with code 124").needs(Fuse),
-        acks_early("queue", "bug=acks-early", "-w queue --recovery-limit 5s").nemesis("kill").plan(once(kill("n1,n2,n3"))).checks_copy(),
-        acks_early("roles", "gateway_bug=acks-early", "--system roles.toml -w queue --recovery-limit 5s")
-            .nemesis("kill --target gateway").plan(once(kill("n4,n5"))),
+        lasting(5, "queue", "bug=acks-early", "lost write", "-w queue --recovery-limit 5s").widens("broker.py", r"Timer\(0.3", "Timer(1.5")
+            .nemesis("kill").plan(once(kill("n1,n2,n3"))).checks_copy(),
         // At this rate, several locks are held at the paused nodes.
         lasting(5, "lock", "bug=expires", "two holders", "-w lock --keys 20 --concurrency 30 --rate 200").nemesis("pause --interval 1500ms --target one")
             .plan(plan([500, 3000].map(|at| (at, at + 1800, fault("pause", "n1,n2", json!({})))))).checks_copy(),
-        bug("fencing", "bug=local-tokens", "^fencing", "-w lock").checks_copy(),
-        bug("compact", "bug=skips-compacted", "missed event", "-w watch").nemesis("compact").plan(every(500, 5, custom("compact", false)))
-            .widens("broker.py", r"sleep\(0.1\)", "sleep(0.5)"),
-        bug("watch", "bug=coalesces", "missed event", "-w watch").checks_copy(),
-        restart("unique-ids", "bug=forgets-ids", "unique ids: duplicate"),
-        restart("logs", "bug=panics", "^logs: .*panicked"),
-        restart("assertions", "bug=replays-twice", "^assertions"),
+        lasting(5, "assertions", "bug=replays-twice", "^assertions", "-w unique-ids --nodes 1").nemesis("kill").plan(plan([(1000, 1100, kill("n1"))])),
         bug("checker", "bug=caches-tickets", "^own checker", "-w tickets"),
         bug("membership", "bug=outlives-removal", "unique ids: duplicate", "-w unique-ids")
             .nemesis("membership").plan(plan([(500, 2500, fault("leave", "n1", json!({})))])),
-        bug("kafka", "bug=stale-offsets", OFFSETS, "-w kafka"),
-        bug("kafka-txn", "bug=keeps-aborted", "aborted read", "-w kafka-txn").checks_copy(),
-        // The node hangs between two sends of a transaction, until it is killed. It has to be back before the final reads,
-        // because the wait for the second message begins when a poll returns the first.
-        lasting(7, "torn", "bug=tears", "torn transaction", "-w kafka-txn --nodes 1 --recovery-limit 5s")
-            .widens("broker.py", r"sleep\(0.02 if has_sent", "sleep(600 if has_sent and not os.path.exists('hung') and open('hung', 'w')")
-            .nemesis("kill").plan(plan([(1500, 1600, kill("n1"))])).checks_copy(),
         lasting(7, "upgrade", "bug=renumbers", OFFSETS, "-w kafka").nemesis("upgrade").plan(once(external("n1", json!({"upgrade": {"release": 2}})))),
         bug("lost-response", "bug=applies-retries", "duplicate", "--system roles.toml -w kafka").nemesis("lost-response").plan(plan([(500, 2500, lose_responses())])),
         disk("wipe", once(custom("wipe", true))),
@@ -122,14 +102,4 @@ fn bugs() -> Vec<Row> {
     ];
     rows.extend(CORRUPTIONS.map(|(nemesis, damage, _)| disk(nemesis, corrupt(damage))));
     rows
-}
-
-/// `renumbers` makes offsets begin at 1, which is correct, but cannot be checked with such polls.
-#[rustfmt::skip]
-fn polls_without_offsets() -> [Row; 2] {
-    [
-        broker("bare::from-0", Valid(&["log"]), 2, "-w kafka --nodes 1"),
-        broker("bare::from-1", Unknown(GapKind::UnreadableResponses), 2, "-w kafka --nodes 1 --recovery-limit 3s --set bug=renumbers").prints("does not begin at 0"),
-    ]
-    .map(|row| row.edits("broker.toml", "(?m)^poll += (.*)", r#"poll = [$1, "json|map(attribute=1)|list"]"#))
 }

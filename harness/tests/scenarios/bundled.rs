@@ -25,13 +25,11 @@ fn correct_protocols() -> Vec<Row> {
         Row::new("pbft::traitors", VALID, 7, "--system pbft --nodes 4 --traitor n1=equivocate --rate 40").nemesis("traitors,partition,kill"),
         Row::new("raft::membership", VALID, 4, "--nodes 4 --rate 40").nemesis("membership --interval 1s"),
     ];
-    for nemesis in ["none", "partition", "kill", "pause", "clock", "packets", "disk", "swarm"] {
-        rows.push(short(format!("raft::{nemesis}"), "", nemesis));
+    // The simulator tests every combination. Here each injector and each workload's requests occur once.
+    for (nemesis, workload) in [("partition", "set"), ("kill", "append"), ("pause", "counter"), ("clock", "register"), ("packets", "cas"), ("disk", "cas"), ("swarm", "cas")] {
+        rows.push(short(format!("raft::{nemesis}"), &format!("-w {workload}"), nemesis));
     }
-    for workload in ["register", "append", "counter", "set"] {
-        rows.push(short(format!("raft::{workload}"), &format!("-w {workload}"), "partition"));
-    }
-    for system in ["basic-paxos", "paxos", "zab", "nwr", "2pc", "saga"] {
+    for system in ["2pc", "saga"] {
         rows.push(short(format!("{system}::partition"), &format!("--system {system}"), "partition"));
     }
     // Every kind of fault has to take effect.
@@ -42,17 +40,15 @@ fn correct_protocols() -> Vec<Row> {
 }
 
 #[rustfmt::skip]
-fn mutants() -> [Row; 4] {
+fn mutants() -> [Row; 3] {
     let mutant = |name: &str, kind, seconds, arguments: &str| {
         Row::new(&format!("mutant::{name}"), Invalid(kind), seconds, &format!("--mutant {name} {arguments}"))
     };
     let all_nodes = size("n1,n2,n3", "n1,n2,n3,n4,n5");
-    let isolated_leader = || plan([(2000, 5000, partition(json!({"alone": {"leader": {"otherwise": "n1"}}})))]);
+    let isolated_leader = plan([(2000, 5000, partition(json!({"alone": {"leader": {"otherwise": "n1"}}})))]);
     [
         mutant("raft/ack-before-commit", "lost write", 6, &format!("-w set {}", cluster()))
-            .nemesis("partition-leader,kill --interval 3s").plan(isolated_leader()),
-        mutant("raft/read-local-at-any-node", "stale read", 6, &format!("-w register --keys 1 {}", cluster()))
-            .nemesis("partition --interval 3s").plan(isolated_leader()),
+            .nemesis("partition-leader,kill --interval 3s").plan(isolated_leader),
         mutant("raft/corruption-treated-as-end-of-log", "lost write|invariant", 4, &format!("-w set {}", cluster()))
             .nemesis("disk-flipped-bit --target majority").plan(once(fault("disk", all_nodes, json!({"defect": "flipped-bit"})))),
         mutant("nwr/sloppy-counts-hints", "^quorum evidence", 4, "--system nwr --nodes 5 --keys 10 --set hint-after-ms=20 --rate 50")

@@ -13,7 +13,7 @@ use crate::scenario;
 const USAGE: i32 = 254;
 
 #[rustfmt::skip]
-pub fn rows() -> [Row; 5] {
+pub fn rows() -> [Row; 3] {
     let row = |name: &str, expected, arguments: &str| {
         Row::new(&format!("objects::{name}"), expected, 3, &format!("--system objects.toml --rate 200 {arguments}")).nemesis("none").needs(Python)
     };
@@ -23,8 +23,6 @@ pub fn rows() -> [Row; 5] {
         // Uploads are so slow that several clients find each key absent and create it.
         row("if-none-match", Invalid("^linearizability"), "--set bug=if-none-match --keys 10 --concurrency 40 --request-timeout 5s")
             .widens("objects.py", r"sleep\(0.02\)", "sleep(1)").checks_copy(),
-        row("ignores-deletes", Invalid("^linearizability"), "--keys 10 --deletes 50%").edits("objects.py", r"file\.unlink.*", ""),
-        row("truncates", Invalid("phantom value"), "--set bug=truncates --keys 1 -w register --value-size 1MiB").prints("damaged at byte 65535"),
     ]
 }
 

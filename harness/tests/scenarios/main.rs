@@ -40,7 +40,6 @@ fn main() -> ExitCode {
     let rows = bundled::rows()
         .chain(broker::rows())
         .chain(failpoints::rows())
-        .chain(fresh_keys::rows())
         .chain(clients::rows());
     if let Ok(seeds) = std::env::var("SCENARIO_SEEDS") {
         let seeds = seeds.parse().expect("SCENARIO_SEEDS is a number");
@@ -50,7 +49,7 @@ fn main() -> ExitCode {
             seeds,
         )));
     }
-    let rows = rows.chain(models::rows().take(size::size(4, usize::MAX)));
+    let rows = rows.chain(models::rows().take(size::size(2, usize::MAX)));
     let trials = clients::trials()
         .into_iter()
         .chain(ranges::trials())

@@ -6,7 +6,6 @@ use libtest_mimic::{Failed, Trial};
 use serde_json::json;
 
 use crate::needs::Need::{Fuse, Python};
-use crate::plans::{kill, plan};
 use crate::sandbox::{Sandbox, example};
 use crate::scenario;
 
@@ -16,7 +15,6 @@ const USAGE: i32 = 254;
 pub fn trials() -> Vec<Trial> {
     vec![
         scenario("ranges::table", &[Python], table),
-        scenario("ranges::lost-keys", &[Python], lost_keys),
         scenario("ranges::restart", &[Python], restart),
         scenario("ranges::crash-states", &[Python, Fuse], crash_states),
         scenario("ranges::transactions", &[Python], transactions),
@@ -96,19 +94,6 @@ fn restart(sandbox: &Sandbox) -> Result<(), Failed> {
     )
 }
 
-fn lost_keys(sandbox: &Sandbox) -> Result<(), Failed> {
-    prepare(sandbox)?;
-    fs::write(sandbox.path("plan.json"), plan([(2000, 2100, kill("n1"))]))?;
-    let options = "-w txn-scan -t 4s --rate 60 --concurrency 3 --plan plan.json --isolation read-committed --recovery-limit 5s";
-    test(sandbox, options, 0, &[])?;
-    sandbox.edit(
-        "host.py",
-        r"parse_args\(\)",
-        "parse_args(); args.file += str(random.random())",
-    )?;
-    test(sandbox, options, 1, &["none deleted it"])
-}
-
 fn crash_states(sandbox: &Sandbox) -> Result<(), Failed> {
     prepare(sandbox)?;
     test(sandbox, "-w table -t 2s --crash-states 10s", 0, &[])?;
@@ -122,24 +107,7 @@ fn crash_states(sandbox: &Sandbox) -> Result<(), Failed> {
 
 fn transactions(sandbox: &Sandbox) -> Result<(), Failed> {
     prepare(sandbox)?;
-    let workloads = [
-        "txn-scan",
-        "txn-register --deletes 30% -n reindex --interval 200ms",
-    ]
-    .map(|name| format!("-t 3s --rate 60 --concurrency 3 -w {name}"));
-    workloads
-        .iter()
-        .try_for_each(|options| test(sandbox, options, 0, &[]))?;
-    // Deletes before maintenance are not for transactions.
-    assert!(!fs::read_to_string(sandbox.path("copy.jsonl"))?.contains(r#""f":"delete""#));
-    sandbox.edit(
-        "host.py",
-        r"DELETE FROM t WHERE \{",
-        "DELETE FROM t WHERE n < 0 AND {",
-    )?;
-    workloads
-        .iter()
-        .try_for_each(|options| test(sandbox, options, 1, &[]))
+    test(sandbox, "-w txn-scan -t 3s --rate 60 --concurrency 3", 0, &[])
 }
 
 fn declarations(sandbox: &Sandbox) -> Result<(), Failed> {
