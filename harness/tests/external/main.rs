@@ -30,6 +30,7 @@ use perjury_inject::net::LoopbackNet;
 use perjury_nemesis::{ClockFault, Crash, Node, ResolvedFault};
 use perjury_runner::{Action, Input};
 use perjury_system_file::SystemFile;
+use serde_json::json;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -170,16 +171,27 @@ fn test(mistake: &str, more: &[&str]) -> Result<(Option<i32>, String), Failed> {
     perjury(folder.path(), &[&defaults, more].concat())
 }
 
+/// The faults are long and leave two nodes up, so that operations succeed during each, even on a busy machine.
 fn passes() -> Result<(), Failed> {
-    let more = [
-        "--nemesis",
-        "kill,pause",
-        "--interval",
-        "1s",
-        "--time-limit",
-        "8s",
-    ];
-    let found = test("none", &more)?;
+    let steps = json!([
+        {"at_ms": 500, "id": 1, "inject": {"kind": "kill", "target": {"nodes": ["n2"]}, "crash": "kill"}},
+        {"at_ms": 4000, "id": 1, "heal": true},
+        {"at_ms": 4500, "id": 2, "inject": {"kind": "pause", "target": {"nodes": ["n3"]}}},
+        {"at_ms": 7500, "id": 2, "heal": true},
+    ]);
+    let plan = tempfile::NamedTempFile::new()?;
+    std::fs::write(&plan, json!({"steps": steps}).to_string())?;
+    let found = test(
+        "none",
+        &[
+            "-w",
+            "register",
+            "-t",
+            "8s",
+            "--plan",
+            &plan.path().to_string_lossy(),
+        ],
+    )?;
     // The store reports no term.
     assert!(!found.1.contains(" term"), "{}", found.1);
     expect(found, 0, &["linearizable", "n1 leads\n"])
@@ -209,7 +221,7 @@ fn validated() -> Result<(), Failed> {
         ("write =", "wriet =", "did you mean `write`?"),
         ("{{ all.http }}", "{{ all.htpp }}", "did you mean {{ http }}?"),
         ("json.value", "jsn.value", "did you mean json?"),
-        ("json.value", "json.[", "mykv.toml:6: `read`"),
+        ("json.value", "json.[", "mykv.toml:7: `read`"),
         ("GET /health\"", "GET /health", "mykv.toml:3"),
     ] {
         write(folder.path(), &good.replacen(from, to, 1))?;

@@ -1,12 +1,14 @@
 //! A small HTTP key-value store with a selectable bug: `store ADDRESS STATE PEERS MISTAKE`.
 //!
-//! All nodes share one file and change it under a lock, so without a bug the store is linearizable under any crashes.
+//! All nodes append to one log under a lock, so without a bug the store is linearizable under any crashes.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use nix::fcntl::{Flock, FlockArg};
@@ -14,15 +16,13 @@ use nix::fcntl::{Flock, FlockArg};
 /// The first argument of a node's process.
 pub const STORE: &str = "store";
 
-type Values = BTreeMap<String, i64>;
-
 struct Node {
     address: String,
     state: PathBuf,
     peers: Vec<String>,
     mistake: String,
-    cache: Mutex<Values>,
-    writes: Mutex<u64>,
+    cache: Mutex<BTreeMap<String, i64>>,
+    writes: AtomicU64,
 }
 
 /// Runs a node until it is killed.
@@ -55,7 +55,7 @@ pub fn main(arguments: &[String]) -> ExitCode {
         peers: peers.split(',').map(str::to_owned).collect(),
         mistake: mistake.clone(),
         cache: Mutex::default(),
-        writes: Mutex::default(),
+        writes: AtomicU64::new(0),
     });
     for stream in listener.incoming().flatten() {
         let node = Arc::clone(&node);
@@ -100,13 +100,13 @@ impl Node {
         if path == "/leader" {
             return (200, format!("{{\"leads\":{}}}", self.peers[0] == self.address));
         }
-        let key = path.rsplit('/').next().unwrap_or_default().to_owned();
+        let key = path.rsplit('/').next().unwrap_or_default();
         if method == "GET" {
-            let values = match &*self.mistake {
-                "reads-a-cache" => self.cached(&key),
-                _ => self.change(&key, |_| false),
+            let value = match &*self.mistake {
+                "reads-a-cache" => self.cached(key),
+                _ => self.read(key),
             };
-            return match values.get(&key) {
+            return match value {
                 Some(value) => (200, format!("{{\"value\":{value}}}")),
                 None => (404, "{}".to_owned()),
             };
@@ -115,58 +115,53 @@ impl Node {
             .split_whitespace()
             .filter_map(|word| word.parse().ok())
             .collect();
-        let mut swapped = true;
-        match numbers[..] {
+        let swapped = match numbers[..] {
             [value] => {
-                let mut writes = self.writes.lock().expect("nobody panics");
-                *writes += 1;
-                if self.mistake != "loses-writes" || !writes.is_multiple_of(3) {
-                    self.change(&key, |values| values.insert(key.clone(), value) != Some(value));
-                }
+                let number = self.writes.fetch_add(1, Ordering::Relaxed) + 1;
+                self.mistake == "loses-writes" && number.is_multiple_of(3) || self.write(key, None, value)
             }
-            [old, new] => {
-                self.change(&key, |values| {
-                    swapped = values.get(&key) == Some(&old);
-                    swapped && values.insert(key.clone(), new) != Some(new)
-                });
-            }
+            [old, new] => self.write(key, Some(old), new),
             _ => return (400, "{}".to_owned()),
-        }
+        };
         (200, format!("{{\"swapped\":{swapped}}}"))
     }
 
-    /// Applies `change` to the shared state under the lock, and saves the state if it returns true.
-    fn change(&self, key: &str, change: impl FnOnce(&mut Values) -> bool) -> Values {
-        // In one file, the many fresh keys would slow every request down.
-        let state = self
-            .state
-            .with_extension(if key.starts_with("new") { key } else { "" });
-        let lock = std::fs::File::create(self.state.with_extension("lock")).expect("a lock");
-        let _held = Flock::lock(lock, FlockArg::LockExclusive).expect("the lock");
-        let text = std::fs::read_to_string(&state).unwrap_or_default();
-        let mut values: Values = serde_json::from_str(&text).unwrap_or_default();
-        if change(&mut values) {
-            let next = self.state.with_extension("next");
-            let text = serde_json::to_string(&values).expect("JSON");
-            std::fs::write(&next, text).expect("written");
-            std::fs::rename(&next, &state).expect("renamed");
+    /// The key's latest record. One that a kill has cut short lacks its semicolon.
+    fn read(&self, key: &str) -> Option<i64> {
+        let log = std::fs::read_to_string(&self.state).ok()?;
+        let mut records = log.rsplit('\n');
+        records.find_map(|record| {
+            record
+                .strip_prefix(key)?
+                .strip_prefix(' ')?
+                .strip_suffix(';')?
+                .parse()
+                .ok()
+        })
+    }
+
+    /// Appends a record, unless the key lacks the expected value.
+    fn write(&self, key: &str, expected: Option<i64>, value: i64) -> bool {
+        let log = File::options().create(true).append(true).open(&self.state);
+        let mut log = Flock::lock(log.expect("the log"), FlockArg::LockExclusive).expect("its lock");
+        let applies = expected.is_none() || self.read(key) == expected;
+        if applies {
+            log.write_all(format!("\n{key} {value};").as_bytes())
+                .expect("written");
         }
-        values
+        applies
     }
 
     /// The cache, which keeps the first value that it saw for each key.
-    fn cached(&self, key: &str) -> Values {
+    fn cached(&self, key: &str) -> Option<i64> {
         let mut cache = self.cache.lock().expect("nobody panics");
-        if !cache.contains_key(key)
-            && let Some(value) = self.change(key, |_| false).get(key)
-        {
-            cache.insert(key.to_owned(), *value);
-        }
-        cache.clone()
+        let value = cache.get(key).copied().or_else(|| self.read(key))?;
+        cache.insert(key.to_owned(), value);
+        Some(value)
     }
 }
 
-/// The system file for this store.
+/// The system file for this store. It has no fresh keys, which would add a third to the cost of a run.
 pub fn system_file(program: &Path, mistake: &str) -> String {
     let program = program.display();
     format!(
@@ -174,6 +169,7 @@ pub fn system_file(program: &Path, mistake: &str) -> String {
 start  = "{program} {STORE} {{{{ http.listen }}}} {{{{ shared }}}}/state {{{{ all.http }}}} {mistake}"
 ready  = "GET /health"
 leader = ["GET /leader", "json.leads"]
+fixed_keys = true
 [client]
 read  = ["GET /kv/{{{{ key }}}}", "json.value"]
 write = "PUT /kv/{{{{ key }}}} {{{{ value }}}}"
