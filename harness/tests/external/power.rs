@@ -5,6 +5,10 @@ use perjury_inject::host::allowed;
 
 use super::{expect, perjury, store_file, write};
 
+/// The other nodes stay up, so that operations succeed during the fault.
+const PLAN: &str = r#"{"steps": [{"at_ms": 500, "id": 1, "inject": {"kind": "kill", "target": {"nodes": ["n2"]},
+    "crash": "lose-unsynced"}}, {"at_ms": 3500, "id": 1, "heal": true}]}"#;
+
 pub fn trials() -> Vec<Trial> {
     let trial = |name: &str, first_start: &'static str, node: &'static str, code, words: &'static str| {
         Trial::ignorable_test(format!("power: {name}"), move || match allowed::disks() {
@@ -49,6 +53,7 @@ fn test(first_start: &str, node: &str) -> Result<(Option<i32>, String), Failed> 
         folder.path(),
         &format!("{before}= \"sh start {{{{ data }}}} {command}"),
     )?;
-    let test = "test --system ./mykv.toml --rate 100 --seed 7 --nemesis disk-lose-unsynced --target one --interval 1s --time-limit 4s";
+    std::fs::write(folder.path().join("plan.json"), PLAN)?;
+    let test = "test --system ./mykv.toml -w register --rate 100 --seed 7 --plan plan.json --time-limit 4s";
     perjury(folder.path(), &test.split(' ').collect::<Vec<_>>())
 }

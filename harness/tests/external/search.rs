@@ -65,7 +65,8 @@ fn start_shrink(folder: &Path) -> Result<(Child, Lines<BufReader<ChildStderr>>),
 }
 
 fn found_and_shrunk() -> Result<(), Failed> {
-    let folder = prepare("loses-writes")?;
+    // Its final reads miss the later writes, even in a run with few operations.
+    let folder = prepare("reads-a-cache")?;
     let folder = folder.path();
     std::fs::write(folder.join("perjury.toml"), "[test]\nrequest-timeout = '2s'")?;
     let found = hunt(folder, "--nemesis pause --runs 2")?;
@@ -74,7 +75,7 @@ fn found_and_shrunk() -> Result<(), Failed> {
     expect(
         found,
         1,
-        &["linearizability: stale read: 2 runs", "rerun: ", "shrink: "],
+        &["linearizability: lost write: 2 runs", "rerun: ", "shrink: "],
     )?;
     assert_eq!(stored_runs(folder)?, kept);
 
