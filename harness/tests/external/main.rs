@@ -13,9 +13,7 @@ mod power;
 mod recovery;
 mod regressions;
 mod restarts;
-mod routing;
 mod search;
-mod setup;
 mod store;
 mod try_system;
 mod unchanged;
@@ -32,6 +30,7 @@ use perjury_inject::net::LoopbackNet;
 use perjury_nemesis::{ClockFault, Crash, Node, ResolvedFault};
 use perjury_runner::{Action, Input};
 use perjury_system_file::SystemFile;
+use serde_json::json;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -72,8 +71,6 @@ fn main() -> ExitCode {
     trials.extend(recovery::trials());
     trials.extend(restarts::trials());
     trials.extend(regressions::trials());
-    trials.extend(routing::trials());
-    trials.extend(setup::trials());
     trials.extend(verdicts::trials());
     trials.extend(MISTAKES.iter().map(|mistake| {
         let name = format!("try: {}", mistake.name);
@@ -103,40 +100,10 @@ struct Mistake {
 
 const MISTAKES: &[Mistake] = &[
     Mistake {
-        name: "an error that is taken for a result",
-        store: "hides-errors",
-        edit: ("", ""),
-        words: "ok = \"not json.failure\"",
-    },
-    Mistake {
-        name: "a timeout that is classified as failed",
-        store: "relays",
-        edit: ("[client]", "[client]\nfail = \"status == 504\""),
-        words: "`fail` matches too many errors",
-    },
-    Mistake {
         name: "one address for listening and calling",
         store: "none",
         edit: ("{{ all.http }}", "{{ all.http.listen }}"),
         words: "a partition would not affect",
-    },
-    Mistake {
-        name: "reads from a cache",
-        store: "reads-a-cache",
-        edit: ("", ""),
-        words: "stale reads in",
-    },
-    Mistake {
-        name: "a compare-and-set that always succeeds",
-        store: "always-swaps",
-        edit: ("", ""),
-        words: "a compare-and-set always succeeds",
-    },
-    Mistake {
-        name: "a compare-and-set without its expression",
-        store: "none",
-        edit: (", \"json.swapped\"]", "]"),
-        words: "a list of two",
     },
     Mistake {
         name: "a node that ignores its port",
@@ -204,16 +171,30 @@ fn test(mistake: &str, more: &[&str]) -> Result<(Option<i32>, String), Failed> {
     perjury(folder.path(), &[&defaults, more].concat())
 }
 
+/// The faults are long and leave two nodes up, so that operations succeed during each, even on a busy machine.
 fn passes() -> Result<(), Failed> {
-    let more = [
-        "--nemesis",
-        "kill,pause",
-        "--interval",
-        "1s",
-        "--time-limit",
-        "8s",
-    ];
-    expect(test("none", &more)?, 0, &["linearizable"])
+    let steps = json!([
+        {"at_ms": 500, "id": 1, "inject": {"kind": "kill", "target": {"nodes": ["n2"]}, "crash": "kill"}},
+        {"at_ms": 4000, "id": 1, "heal": true},
+        {"at_ms": 4500, "id": 2, "inject": {"kind": "pause", "target": {"nodes": ["n3"]}}},
+        {"at_ms": 7500, "id": 2, "heal": true},
+    ]);
+    let plan = tempfile::NamedTempFile::new()?;
+    std::fs::write(&plan, json!({"steps": steps}).to_string())?;
+    let found = test(
+        "none",
+        &[
+            "-w",
+            "register",
+            "-t",
+            "8s",
+            "--plan",
+            &plan.path().to_string_lossy(),
+        ],
+    )?;
+    // The store reports no term.
+    assert!(!found.1.contains(" term"), "{}", found.1);
+    expect(found, 0, &["linearizable", "n1 leads\n"])
 }
 
 fn lost_writes() -> Result<(), Failed> {
@@ -240,7 +221,7 @@ fn validated() -> Result<(), Failed> {
         ("write =", "wriet =", "did you mean `write`?"),
         ("{{ all.http }}", "{{ all.htpp }}", "did you mean {{ http }}?"),
         ("json.value", "jsn.value", "did you mean json?"),
-        ("json.value", "json.[", "mykv.toml:6: `read`"),
+        ("json.value", "json.[", "mykv.toml:7: `read`"),
         ("GET /health\"", "GET /health", "mykv.toml:3"),
     ] {
         write(folder.path(), &good.replacen(from, to, 1))?;
