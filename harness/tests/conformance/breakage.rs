@@ -38,7 +38,7 @@ impl Breakage {
         use {Requests::*, Symptom::*};
         let mut random = Random::new(seed, Stream::Breakage);
         let function = Function(random.pick(workload.definition().1));
-        Breakage {
+        let mut breakage = Breakage {
             requests: random.pick(&[All, Reads, Updates, function, function, function]),
             is_everywhere: random.percent(60),
             symptom: random.pick(&[
@@ -50,7 +50,12 @@ impl Breakage {
                 ClosedConnection,
             ]),
             needs_restart: random.percent(60),
+        };
+        if breakage.symptom == MostlyErrors && !workload.can_repeat_requests() {
+            // One success shows that such a request is served again.
+            breakage.symptom = ServerError;
         }
+        breakage
     }
 
     pub fn affects(&self, request: &Request) -> bool {

@@ -184,6 +184,15 @@ impl Workload {
         }
     }
 
+    /// Whether Perjury can send its requests at will, to measure how reliably they are served.
+    pub fn can_repeat_requests(self) -> bool {
+        use Workload::*;
+        matches!(
+            self,
+            Register | Cas | Append | Set | Counter | TxnAppend | TxnScan
+        )
+    }
+
     pub fn has_model(self) -> bool {
         matches!(self, Self::Guests | Self::Inventory)
     }
@@ -372,6 +381,9 @@ impl Case {
             case.time_limit_ms = 4_000;
             if breakage.needs_restart {
                 case.fault = Fault::Kill;
+            } else if !breakage.is_everywhere {
+                // A node has to serve a request only if it did so without a fault.
+                case.fault = Fault::None;
             }
         }
         if case.workload.has_model() {
@@ -580,6 +592,10 @@ impl Case {
             || self.has_any(BROKEN_TOOLS)
             // An indeterminate write ends a program.
             || (self.workload == Workload::Table && self.speed == Speed::Stalls)
+            // An indeterminate dequeue may have taken the message.
+            || (self.workload == Workload::Queue && self.is(Bug::LostWrite) && self.fault != None)
+            // A model's update may be rejected in any state.
+            || (self.workload.has_model() && self.is(Bug::NoWritesAfterRestart))
             // A limit or the load may explain these.
             || matches!(self.bug, Some(Bug::EndlessCompaction | Bug::StopsServing))
             || self.has(Habit::Overloaded) && self.bug.is_some()

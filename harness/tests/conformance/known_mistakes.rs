@@ -7,34 +7,54 @@ use crate::outcome::Mistake;
 pub struct KnownMistake {
     pub cause: &'static str,
     mistake: Mistake,
-    /// Regular expressions for the case's description and for Perjury's output.
+    /// Regular expressions: one that the case's description matches, one that it does not, and one for Perjury's output.
     case: &'static str,
+    unless: Option<&'static str>,
     output: &'static str,
     /// How many of 10,000 cases may have it.
     tolerated: usize,
 }
 
-pub static KNOWN_MISTAKES: [KnownMistake; 3] = [
+static KNOWN_MISTAKES: &[KnownMistake] = &[
     KnownMistake {
         cause: "an undeclared rejection counts as an empty read, unless an update with that response is shown to have failed",
         mistake: Mistake::FalsePositive,
         case: "UndeclaredRejections",
+        unless: None,
         output: r#"The response to .*"success":false"#,
         tolerated: 30,
     },
     KnownMistake {
-        cause: "an expired login does not excuse the final reads if one of their attempts got no response",
+        cause: "an expired login excuses no failure to recover if an attempt got no response, or if it expired with a 400 and without a restart",
         mistake: Mistake::FalsePositive,
         case: "SessionsInMemory|TokensExpire",
-        output: "(?s)INVALID +[0-9]+ final reads? did not succeed.*may no longer accept",
-        tolerated: 15,
+        unless: Some("RenewsLogin"),
+        output: "(?s)INVALID +(The cluster|[0-9]+ final read).*unknown session",
+        tolerated: 40,
     },
     KnownMistake {
-        cause: "a short run can be valid although one function has stopped succeeding",
+        cause: "a node may stop serving the updates of a model or of `unique-ids`, since those are not compared at each node",
         mistake: Mistake::MissedViolation,
-        case: "StopsServing",
-        output: "VALID",
-        tolerated: 5,
+        case: "(Guests|Inventory|UniqueIds) .*StopsServing.*is_everywhere: false",
+        unless: None,
+        output: "",
+        tolerated: 30,
+    },
+    KnownMistake {
+        cause: "one function of a lock may stop succeeding, if the other one does or the locks stay held",
+        mistake: Mistake::MissedViolation,
+        case: "Lock .*StopsServing",
+        unless: None,
+        output: "",
+        tolerated: 10,
+    },
+    KnownMistake {
+        cause: "a bare fencing token of 1 can count as an unusual response, which excuses its repetition",
+        mistake: Mistake::ExcusedViolation,
+        case: "Lock .*bug Duplicate",
+        unless: None,
+        output: "what an unusual response means",
+        tolerated: 10,
     },
 ];
 
@@ -47,7 +67,10 @@ impl KnownMistake {
         };
         let mut all = KNOWN_MISTAKES.iter();
         all.find(|known| {
-            known.mistake == mistake && matches(known.case, case) && matches(known.output, output)
+            known.mistake == mistake
+                && matches(known.case, case)
+                && known.unless.is_none_or(|pattern| !matches(pattern, case))
+                && matches(known.output, output)
         })
     }
 

@@ -131,6 +131,7 @@ fn real_trials() -> Vec<Trial> {
             Campaign::run(&cases, Mode::Processes)?.check_verdicts()
         })
     }));
+    trials.extend(behaviours::copies::trials());
     trials.extend(services::quick_seeds().map(services::trial));
     trials.extend(sweep::quick_seeds().map(|seed| sweep::Case::generate(seed).into_trial()));
     trials.extend((0..crashes::QUICK_SEEDS).map(|seed| crashes::Case::generate(seed).into_trial()));

@@ -9,7 +9,7 @@ macro_rules! trials {
     };
 }
 
-mod copies;
+pub mod copies;
 mod data_checks;
 mod fresh_keys;
 mod guarantees;
@@ -31,7 +31,6 @@ use libtest_mimic::Trial;
 
 pub fn trials() -> Vec<Trial> {
     let subjects = [
-        copies::trials(),
         data_checks::trials(),
         fresh_keys::trials(),
         guarantees::trials(),

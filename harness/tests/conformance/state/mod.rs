@@ -251,8 +251,9 @@ impl State {
         self.restarted_ms = Some(command.at_ms);
         if self.case.is(Bug::ForgetsRequestIds) {
             self.records.push(Record::Triggered);
-            // A valid run has resent some operations after the restart, and these workloads show each duplicate.
-            if !std::mem::take(&mut self.replies).is_empty() && !self.case.workload.has_model() {
+            // A valid run has resent operations to the restarted node, unless that is a follower. A list shows each duplicate.
+            let must_show = !self.case.has_leader() && !self.case.workload.has_model();
+            if !std::mem::take(&mut self.replies).is_empty() && must_show {
                 self.witness(Witness::BrokenNode);
             }
         }
