@@ -321,10 +321,10 @@ pub enum ExcuseKind {
     FullDisk,
     NeedsReboot,
     UnusualResponses,
-    #[serde(alias = "shared-slots", alias = "old-messages")]
-    SharedData,
+    SharedSlots,
     #[serde(alias = "shared-objects")]
     WrongModel,
+    OldMessages,
     IncompleteImage,
     #[serde(alias = "doubtful-image", alias = "not-repeated")]
     NotConfirmed,

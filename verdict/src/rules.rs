@@ -174,7 +174,7 @@ static INCIDENT_EXCUSES: [Excuse; 7] = [
 ];
 
 /// The rules for all other failures. The first that applies is used.
-static EXCUSES: [Excuse; 28] = [
+static EXCUSES: [Excuse; 29] = [
     Excuse {
         kind: ExcuseKind::SafetyOnly,
         covers: &[NotReady, Probe, FinalReads, LastWrite],
@@ -237,14 +237,18 @@ static EXCUSES: [Excuse; 28] = [
         },
     },
     Excuse {
-        kind: ExcuseKind::SharedData,
+        kind: ExcuseKind::SharedSlots,
         covers: &[Anomaly],
-        when: "In the trial, one fresh key had the value of another, and `--fresh-keys on` was not given. Or a queue began with a message that this run had not sent, and then delivered some that it had.",
+        when: "In the trial, one fresh key had the value of another, and `--fresh-keys on` was not given.",
         effect: Effect::Gap(GapKind::FailedKeyTrial),
-        applies: |it| {
-            it.doubt(DoubtKind::SharedSlots)
-                .or_else(|| it.doubt(DoubtKind::OldMessages))
-        },
+        applies: |it| it.doubt(DoubtKind::SharedSlots),
+    },
+    Excuse {
+        kind: ExcuseKind::OldMessages,
+        covers: &[Anomaly],
+        when: "A queue began with a message that this run had not sent, and then delivered some that it had.",
+        effect: Effect::Gap(GapKind::OldData),
+        applies: |it| it.doubt(DoubtKind::OldMessages),
     },
     Excuse {
         kind: ExcuseKind::IncompleteImage,

@@ -58,6 +58,11 @@ impl Breakage {
         breakage
     }
 
+    /// Whether every request gets a server error, which nothing else explains.
+    pub fn is_total(&self) -> bool {
+        self.is_everywhere && self.requests == Requests::All && self.symptom == Symptom::ServerError
+    }
+
     pub fn affects(&self, request: &Request) -> bool {
         let step = request.argument["f"].as_str();
         let is_read = step.map_or(request.is_read(), |f| matches!(f, "get" | "scan"));

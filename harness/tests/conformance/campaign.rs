@@ -63,14 +63,15 @@ impl<'a> Campaign<'a> {
         Ok(Campaign { mode, runs })
     }
 
-    pub fn check_verdicts(&self) -> Result<(), Failed> {
+    /// The cases were selected from this many seeds.
+    pub fn check_verdicts(&self, seeds: u64) -> Result<(), Failed> {
         let mut by_cause: BTreeMap<_, (usize, Vec<String>)> = BTreeMap::new();
         for (case, outcome) in &self.runs {
             let Some(failure) = outcome.failure() else {
                 continue;
             };
             let known = outcome.known_mistake(&case.to_string());
-            let limit = known.map_or(0, |known| known.limit(self.runs.len()));
+            let limit = known.map_or(0, |known| known.limit(seeds));
             let (_, failures) = by_cause
                 .entry(known.map(|known| known.cause))
                 .or_insert((limit, Vec::new()));
@@ -233,5 +234,9 @@ fn rerun(case: &dyn Scenario, mode: Mode) -> String {
         Mode::Simulated => "simulated".to_owned(),
     };
     let family = name.split(' ').next().unwrap_or_default();
-    format!("CONFORMANCE_MATCH='^{family}' .ci/conformance {program} {seed} 1")
+    let both = match std::env::var("CONFORMANCE_MODE").as_deref() {
+        Ok("both") if mode == Mode::Processes => "CONFORMANCE_MODE=both ",
+        _ => "",
+    };
+    format!("{both}CONFORMANCE_MATCH='^{family}' .ci/conformance {program} {seed} 1")
 }

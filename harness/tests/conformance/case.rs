@@ -18,8 +18,8 @@ const TIME_LIMIT_MS: u64 = 3_000;
 /// Of every thousand seeds, this many include the reserved ones, whose cases would be too rare by chance.
 const SEEDS_WITH_RESERVED: u64 = 300;
 
-/// The calls that open the test of a model are over by then. A bug among them makes the verdict unknown.
-const MODEL_OPENING_MS: u64 = 2_400;
+/// The calls that open the test of a model are usually over by then. A bug among them makes the verdict unknown.
+pub const MODEL_OPENING_MS: u64 = 2_400;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Workload {
@@ -597,8 +597,8 @@ impl Case {
             // A model's update may be rejected in any state.
             || (self.workload.has_model() && self.is(Bug::NoWritesAfterRestart))
             // A limit or the load may explain these.
-            || matches!(self.bug, Some(Bug::EndlessCompaction | Bug::StopsServing))
-            || self.has(Habit::Overloaded) && self.bug.is_some()
+            || self.is(Bug::EndlessCompaction)
+            || self.breakage().is_some_and(|breakage| !breakage.is_total() || self.uses(Load::ValueSize))
             || (self.has(Habit::BareMessages) && self.has(Habit::OffsetGaps))
     }
 }

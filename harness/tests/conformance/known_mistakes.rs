@@ -11,8 +11,8 @@ pub struct KnownMistake {
     case: &'static str,
     unless: Option<&'static str>,
     output: &'static str,
-    /// How many of 10,000 cases may have it.
-    tolerated: usize,
+    /// How many of 10,000 seeds may have it.
+    tolerated: u64,
 }
 
 static KNOWN_MISTAKES: &[KnownMistake] = &[
@@ -49,12 +49,36 @@ static KNOWN_MISTAKES: &[KnownMistake] = &[
         tolerated: 10,
     },
     KnownMistake {
-        cause: "a bare fencing token of 1 can count as an unusual response, which excuses its repetition",
+        cause: "small fencing tokens in bare bodies can count as codes, so a repeated one is excused as an unusual response",
         mistake: Mistake::ExcusedViolation,
         case: "Lock .*bug Duplicate",
         unless: None,
         output: "what an unusual response means",
         tolerated: 10,
+    },
+    KnownMistake {
+        cause: "large values sometimes excuse writes that stop at a restart",
+        mistake: Mistake::ExcusedViolation,
+        case: "NoWritesAfterRestart.*ValueSize",
+        unless: None,
+        output: "large values may be the cause",
+        tolerated: 1,
+    },
+    KnownMistake {
+        cause: "forgotten request IDs pass if the restarted node rejects updates until the main phase ends",
+        mistake: Mistake::MissedViolation,
+        case: "ForgetsRequestIds.*ReadOnlyAfterRestart",
+        unless: None,
+        output: "",
+        tolerated: 4,
+    },
+    KnownMistake {
+        cause: "range deletes may stop succeeding if their connections are closed",
+        mistake: Mistake::MissedViolation,
+        case: "delete_range.*ClosedConnection",
+        unless: None,
+        output: "",
+        tolerated: 1,
     },
 ];
 
@@ -74,8 +98,12 @@ impl KnownMistake {
         })
     }
 
-    /// How many cases of a campaign may have it.
-    pub fn limit(&self, cases: usize) -> usize {
-        (self.tolerated * cases).div_ceil(10_000)
+    /// How many cases of a campaign may have it. A single seed is run to look at its case, so that fails.
+    pub fn limit(&self, seeds: u64) -> usize {
+        if seeds > 1 {
+            (self.tolerated * seeds).div_ceil(10_000) as usize
+        } else {
+            0
+        }
     }
 }

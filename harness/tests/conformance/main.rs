@@ -106,7 +106,11 @@ fn simulated_trials() -> Vec<Trial> {
         ),
     ];
     trials.push(Trial::test("simulated::no_verdict_is_wrong", || {
-        selection::check(&Family::simulated_cases(SIMULATED_SEEDS), Mode::Simulated)
+        selection::check(
+            &Family::simulated_cases(SIMULATED_SEEDS),
+            *SIMULATED_SEEDS.end(),
+            Mode::Simulated,
+        )
     }));
     trials.extend(excuses::trials());
     trials.extend(behaviours::trials());
@@ -128,7 +132,7 @@ fn real_trials() -> Vec<Trial> {
         let (name, cases): (_, Cases) = (case.to_string(), vec![case]);
         // A busy machine makes results unknown, so this does not check their share.
         Trial::test(name, move || {
-            Campaign::run(&cases, Mode::Processes)?.check_verdicts()
+            Campaign::run(&cases, Mode::Processes)?.check_verdicts(1)
         })
     }));
     trials.extend(behaviours::copies::trials());

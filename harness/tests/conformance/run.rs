@@ -4,9 +4,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use perjury_results::RunFolder;
+use perjury_runner::Phase;
 use serde_json::Value;
 
-use crate::case::{Case, Ending, Workload};
+use crate::case::{Case, Ending, MODEL_OPENING_MS, Workload};
 use crate::files::{self, NODES};
 use crate::folder::{Folder, Mode, RUNS};
 use crate::habit::Habit;
@@ -68,9 +70,9 @@ impl Scenario for Case {
         };
         let mut outcome = Outcome::of(truth, verdict, exit_code);
         // The bug may begin while a model's calls are still made one at a time.
-        let mut excuses = stored["excused"].as_array().into_iter().flatten();
-        let is_in_opening = truth != Truth::Legal && excuses.any(|one| one["excuse"] == "wrong-model");
-        outcome.is_disturbed = self.is_disturbed() || is_in_opening;
+        let is_in_opening = truth != Truth::Legal && self.workload.has_model() && has_long_opening(&latest);
+        let is_overloaded = self.has(Habit::Overloaded) && self.bug.is_some() && mode == Mode::Simulated;
+        outcome.is_disturbed = self.is_disturbed() || is_in_opening || is_overloaded;
         let is_cut_short = self.ending == Ending::Hunt && self.bug.is_some();
         outcome.mistake = match (truth, verdict) {
             _ if outcome.mistake.is_some() => outcome.mistake,
@@ -86,6 +88,14 @@ impl Scenario for Case {
         outcome.witness = witness.map(|witness| serde_json::to_string(witness).expect("JSON"));
         Ok(outcome.close(folder))
     }
+}
+
+fn has_long_opening(run: &Path) -> bool {
+    let observations = RunFolder::at(run).observations().ok().flatten();
+    observations.is_some_and(|seen| {
+        seen.began(Phase::Main)
+            .is_none_or(|at_ns| at_ns / 1_000_000 > MODEL_OPENING_MS)
+    })
 }
 
 /// The folders `TEST/TIME-ID` in the store.

@@ -39,21 +39,21 @@ impl Family {
 }
 
 /// Runs a campaign, and checks its verdicts and their shares.
-pub fn check(cases: &Cases, mode: Mode) -> Result<(), Failed> {
+pub fn check(cases: &Cases, seeds: u64, mode: Mode) -> Result<(), Failed> {
     let campaign = Campaign::run(cases, mode)?;
     let shares = campaign.check_shares();
-    campaign.check_verdicts().and(shares)
+    campaign.check_verdicts(seeds).and(shares)
 }
 
-fn compare_modes(cases: &Cases) -> Result<(), Failed> {
+fn compare_modes(cases: &Cases, seeds: u64) -> Result<(), Failed> {
     let (simulated, real) = (
         Campaign::run(cases, Mode::Simulated)?,
         Campaign::run(cases, Mode::Processes)?,
     );
     let agreement = simulated.check_agreement(&real);
     simulated
-        .check_verdicts()
-        .and(real.check_verdicts())
+        .check_verdicts(seeds)
+        .and(real.check_verdicts(seeds))
         .and(agreement)
 }
 
@@ -64,7 +64,8 @@ fn setting(name: &str, default: u64) -> Result<u64, Failed> {
 
 pub fn trials() -> Result<Vec<Trial>, Failed> {
     let first = setting("CONFORMANCE_FIRST_SEED", 1)?;
-    let seeds = first..first + setting("CONFORMANCE_COUNT", 0)?;
+    let count = setting("CONFORMANCE_COUNT", 0)?;
+    let seeds = first..first + count;
     let pattern = regex::Regex::new(&std::env::var("CONFORMANCE_MATCH").unwrap_or_default())?;
     let mode = std::env::var("CONFORMANCE_MODE").unwrap_or_default();
     let (mut trials, mut cases) = (Vec::new(), Family::simulated_cases(seeds.clone()));
@@ -87,9 +88,9 @@ pub fn trials() -> Result<Vec<Trial>, Failed> {
     cases.retain(|case| pattern.is_match(&case.to_string()));
     if !cases.is_empty() {
         trials.push(Trial::test("campaign", move || match &*mode {
-            "simulated" => check(&cases, Mode::Simulated),
-            "both" => compare_modes(&cases),
-            _ => check(&cases, Mode::Processes),
+            "simulated" => check(&cases, count, Mode::Simulated),
+            "both" => compare_modes(&cases, count),
+            _ => check(&cases, count, Mode::Processes),
         }));
     }
     if trials.is_empty() {

@@ -8,13 +8,12 @@ const UNCHANGED: &str = "\
     disk-failed full-disk needs-reboot wrong-model unusual-responses incomplete-image daemon-killed \
     driver-silent fault-not-undone lost-quorum unreadable expired-login may-be-follower blocking-read \
     same-when-healthy never-worked leader-reads damaged-data node-not-tried legal-rejection \
-    outage-not-proven large-values overload partly-recovered";
+    outage-not-proven large-values overload partly-recovered shared-slots old-messages";
 
 /// The rules that have taken over others, each with the names of those.
-const MERGED: [(&str, &str); 5] = [
+const MERGED: [(&str, &str); 4] = [
     ("allowed-rejection", "absent-key full-store follower"),
     ("wrong-model", "shared-objects"),
-    ("shared-data", "shared-slots old-messages"),
     ("not-confirmed", "doubtful-image not-repeated"),
     ("disk-conflict", "outside-disk command-interrupted"),
 ];

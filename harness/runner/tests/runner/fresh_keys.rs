@@ -191,7 +191,7 @@ fn a_store_with_few_slots_is_unknown_and_keeps_its_counterexample() {
     let summary = finished.summarize(&Default::default());
     assert_eq!(
         (summary.exit_code, summary.excused[0].excuse),
-        (2, ExcuseKind::SharedData)
+        (2, ExcuseKind::SharedSlots)
     );
     assert!(
         summary.excused[0]

@@ -53,7 +53,7 @@ pub const CASES: &[Case] = &[
         )],
     },
     Case {
-        excuse: ExcuseKind::SharedData,
+        excuse: ExcuseKind::SharedSlots,
         correct: Simulated("keys_share_slots", || store(|call| Some(in_slot(call)))),
         result: Expected::Unresolved,
         bugs: &[
@@ -72,7 +72,7 @@ pub const CASES: &[Case] = &[
         ],
     },
     Case {
-        excuse: ExcuseKind::SharedData,
+        excuse: ExcuseKind::OldMessages,
         correct: Simulated("a_queue_has_an_old_message", || delivers_unsent_message(1)),
         result: Expected::Unresolved,
         bugs: &[Invalid(

@@ -102,6 +102,9 @@ impl Scheduler {
     }
 
     pub fn spawn_in(&self, process: ProcessId, run: Box<dyn FnOnce()>) {
+        if self.state(process) == State::Dead {
+            return;
+        }
         let stack = SPARE_STACKS.with_borrow_mut(Vec::pop);
         let stack = stack.unwrap_or_else(|| DefaultStack::new(STACK_BYTES).expect("memory for a stack"));
         let coroutine = Coroutine::with_stack(stack, |yielder: &Yielder<(), ()>, ()| {
@@ -213,6 +216,11 @@ impl perjury_runtime::Scheduler for Scheduler {
     }
 
     fn park(&self, deadline: Option<Instant>) {
+        // During unwinding, `current` and the yielder may belong to another task, or to one that is gone.
+        assert!(
+            !std::thread::panicking(),
+            "a destructor cannot wait in a simulation"
+        );
         let id = self.current.get();
         if let Some(deadline) = deadline {
             let at_ns = u64::try_from((deadline - self.origin).as_nanos()).unwrap_or(u64::MAX);

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::campaign::{Campaign, Cases};
 use crate::folder::{Folder, Mode, OUTPUT};
-use crate::outcome::{Outcome, Scenario, Truth, Verdict};
+use crate::outcome::{Mistake, Outcome, Scenario, Truth, Verdict};
 use crate::programs::SWEPT_NODE;
 use crate::random::{Random, Stream};
 use crate::size::size;
@@ -172,7 +172,7 @@ impl Setting {
                     _ => {
                         return Err(format!(
                             "a correct store got the exit code {code:?}:\n{}",
-                            folder.read(OUTPUT)
+                            std::fs::read_to_string(folder.keep().join(OUTPUT)).unwrap_or_default()
                         ));
                     }
                 }
@@ -211,7 +211,7 @@ impl Case {
                 Err(reason) if self.setting.has_images() => Ok(Completion::ignored_with(reason)),
                 _ => {
                     let cases: Cases = vec![Box::new(self)];
-                    Campaign::run(&cases, Mode::Processes)?.check_verdicts()?;
+                    Campaign::run(&cases, Mode::Processes)?.check_verdicts(1)?;
                     Ok(Completion::Completed)
                 }
             }
@@ -269,12 +269,15 @@ impl Scenario for Case {
             None if misbehaviour == Misbehaviour::Crashes => Truth::Legal,
             _ => Truth::Unproven,
         };
-        let outcome = Outcome {
+        let mut outcome = Outcome {
             // A failure outside the history may keep the test from running.
             is_disturbed: true,
             witness: witness.map(|line| format!("{order:?}: {line}")),
             ..Outcome::of(truth, Verdict::of_exit_code(code), code)
         };
+        if code == Some(130) {
+            outcome.mistake = Some(Mistake::NoVerdict);
+        }
         Ok(outcome.close(folder))
     }
 }
