@@ -100,7 +100,7 @@ fn a_crash_counts_only_if_they_are_required() {
         .prints(&["No violations found[^\n]*\n  ✓"]);
     correct()
         .options("--fresh-keys on --expect eventual")
-        .is_rejected("--fresh-keys does not apply");
+        .gets_usage_error("--fresh-keys does not apply");
 }
 
 /// The store acknowledges the writes, so its keys are not fixed.

@@ -21,12 +21,12 @@ trials![
 
 fn declarations_are_validated() {
     let promising = |guarantees: &str| correct().with_lines(&format!("promises = {guarantees}"));
-    promising("'snapshot'").is_rejected("(?s)store.toml:12: unknown guarantee.*snapshot-isolation");
-    promising("['regular', 'eventual']").is_rejected("at most one");
+    promising("'snapshot'").gets_usage_error("(?s)store.toml:12: unknown guarantee.*snapshot-isolation");
+    promising("['regular', 'eventual']").gets_usage_error("at most one");
     promising("['regular', 'serializable']").gets(0, &["valid regularity"]);
     correct()
         .edit("never", "soon")
-        .is_rejected("store.toml:4: `failover` must be a duration");
+        .gets_usage_error("store.toml:4: `failover` must be a duration");
 }
 
 /// An element becomes visible after a number of seconds that depends on it.
@@ -85,8 +85,8 @@ fn transactions_are_checked_at_the_declared_level() {
     old_snapshots("--isolation strict-serializable")
         .gets(1, &["invalid strict-serializable"])
         .prints(&["--isolation strict-serializable"]);
-    old_snapshots("-w bank --isolation read-committed").is_rejected("allows the anomaly");
-    old_snapshots("-w register --isolation serializable").is_rejected("does not check one");
+    old_snapshots("-w bank --isolation read-committed").gets_usage_error("allows the anomaly");
+    old_snapshots("-w register --isolation serializable").gets_usage_error("does not check one");
 }
 
 /// Only final reads have more than four steps.

@@ -78,7 +78,7 @@ fn mistakes_are_rejected() {
             "only linearizability",
         ),
     ] {
-        wallet().edit(right, wrong).is_rejected(message);
+        wallet().edit(right, wrong).gets_usage_error(message);
     }
 }
 
@@ -131,7 +131,7 @@ fn deduplicating(forgets: bool, warm_up_ms: u128) -> Scripted {
 }
 
 fn forgotten_request_ids_are_a_violation() {
-    idempotent(serve).is_rejected("needs .. request_id");
+    idempotent(serve).gets_usage_error("needs .. request_id");
     // The file is accepted before the workload is looked up.
     idempotent(serve)
         .edit(
@@ -139,7 +139,7 @@ fn forgotten_request_ids_are_a_violation() {
             "args.u = 'unique', args.s = 'stock.result', args.n = 'u + s'",
         )
         .options("--workload none")
-        .is_rejected("unknown workload");
+        .gets_usage_error("unknown workload");
     deduplicating(true, 0).gets(0, &[]);
     // A duplicate shows only while there is stock.
     let killed = |forgets, warm_up_ms| {

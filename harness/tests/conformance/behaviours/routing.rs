@@ -89,7 +89,7 @@ fn the_client_protocol_or_a_driver_reports_the_leader() {
 fn leader_is_checked_and_may_be_a_setting() {
     correct()
         .with_lines("url = 'http://{{ leader.http }}'")
-        .is_rejected(r"store.toml:12: `url` uses \{\{ leader \}\}");
+        .gets_usage_error(r"store.toml:12: `url` uses \{\{ leader \}\}");
     correct()
         .edit("/write/", "/{{ leader }}/")
         .options("--set leader=write")

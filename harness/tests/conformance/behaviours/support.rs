@@ -165,7 +165,7 @@ impl Scripted {
     }
 
     #[track_caller]
-    pub(super) fn is_rejected(self, pattern: &str) {
+    pub(super) fn gets_usage_error(self, pattern: &str) {
         self.run().expect("a run").expect(USAGE, &[pattern]);
     }
 

@@ -78,7 +78,7 @@ impl Network {
         for (_, (how, hits)) in self.faults.iter_mut().filter(|((_, other), _)| *other == link) {
             *hits += 1;
             if let LinkFault::Packets(packets) = how {
-                delay += Duration::from_millis(packets.delay_ms.into());
+                delay += Duration::from_millis(packets.delay_ms);
             }
         }
         delay

@@ -180,7 +180,7 @@ impl State {
         let is_new = |key: &str| self.entries.get(key).is_none_or(Vec::is_empty);
         let used = || self.entries.keys().filter(|key| !is_new(key)).count();
         let is_full = || self.case.has(Habit::LimitedRoom) && used() >= CAPACITIES[self.case.target % 2];
-        key.starts_with('k') || !self.case.has(Habit::FixedKeys) && !(is_new(key) && is_full())
+        key.starts_with('k') || !(self.case.has(Habit::FixedKeys) || is_new(key) && is_full())
     }
 
     fn is_evicted(&self, key: &str) -> bool {
