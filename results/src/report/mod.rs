@@ -18,6 +18,7 @@ mod lost_writes;
 mod messages;
 mod nodes;
 mod page;
+mod parts;
 mod picture;
 mod prose;
 mod quorum;

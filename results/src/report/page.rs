@@ -93,41 +93,41 @@ struct Page<'e> {
 }
 
 /// The section for one witness: its sequence of events, drawings and their descriptions.
-struct WitnessSection {
-    number: usize,
-    property: String,
-    key: String,
-    sentence: String,
-    argument: Vec<Vec<Piece>>,
-    script: String,
-    story: Vec<Sentence>,
-    untold: usize,
-    ring: Option<CycleDrawing>,
-    pictures: Vec<DrawnOrder>,
-    rows: Vec<OperationRow>,
-    more_rows: usize,
-    log_window: Option<LogWindow>,
+pub(super) struct WitnessSection {
+    pub number: usize,
+    pub property: String,
+    pub key: String,
+    pub sentence: String,
+    pub argument: Vec<Vec<Piece>>,
+    pub script: String,
+    pub story: Vec<Sentence>,
+    pub untold: usize,
+    pub ring: Option<CycleDrawing>,
+    pub pictures: Vec<DrawnOrder>,
+    pub rows: Vec<OperationRow>,
+    pub more_rows: usize,
+    pub log_window: Option<LogWindow>,
 }
 
 /// An order that was tried, drawn and in words.
-struct DrawnOrder {
-    picture: Option<Picture>,
-    steps: Vec<(usize, String, String)>,
-    stuck: Vec<(usize, String)>,
+pub(super) struct DrawnOrder {
+    pub picture: Option<Picture>,
+    pub steps: Vec<(usize, String, String)>,
+    pub stuck: Vec<(usize, String)>,
 }
 
 /// An operation of a witness, to be linked to.
-struct OperationRow {
-    id: usize,
-    client: u64,
-    node: String,
-    call: String,
-    key: String,
-    result: String,
-    outcome: &'static str,
-    invoked: String,
-    returned: String,
-    culprit: bool,
+pub(super) struct OperationRow {
+    pub id: usize,
+    pub client: u64,
+    pub node: String,
+    pub call: String,
+    pub key: String,
+    pub result: String,
+    pub outcome: &'static str,
+    pub invoked: String,
+    pub returned: String,
+    pub culprit: bool,
 }
 
 /// Renders the report of a run as one self-contained HTML page.

@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::path::Path;
 
 use askama::Template;
+use askama::filters::HtmlSafe;
 use perjury_verdict::exit;
 
 use super::page::{policy_of, render_page};
@@ -76,6 +77,26 @@ struct Group {
     report: Option<String>,
     /// Each with its label.
     commands: Vec<(&'static str, String)>,
+}
+
+#[derive(Template)]
+#[template(path = "hunt-group.html")]
+struct GroupPart<'g> {
+    group: &'g Group,
+    section: &'static str,
+    /// The position in the section, from 1.
+    number: usize,
+}
+
+// The part has escaped its own values.
+impl HtmlSafe for GroupPart<'_> {}
+
+fn group_part<'g>(group: &'g Group, section: &'static str, number: usize) -> GroupPart<'g> {
+    GroupPart {
+        group,
+        section,
+        number,
+    }
 }
 
 /// Renders a hunt as one self-contained HTML page.
