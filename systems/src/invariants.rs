@@ -1,10 +1,10 @@
 //! The traits for checking protocol invariants, and the type of a violation.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use crate::replica::{Lsn, NodeId, Replica};
+use crate::vec_map::VecMap;
 
 pub use crate::traces::{CheckTrace, InvariantViolation, Narration};
 
@@ -33,7 +33,7 @@ pub trait Invariants<R: Replica>: fmt::Debug {
     ///
     /// # Errors
     /// The first invariant violation found.
-    fn check_all(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), InvariantViolation> {
+    fn check_all(&mut self, _nodes: &VecMap<NodeId, &R>) -> Result<(), InvariantViolation> {
         Ok(())
     }
 
@@ -52,7 +52,7 @@ pub trait Invariants<R: Replica>: fmt::Debug {
     ///
     /// # Errors
     /// The first property that does not hold yet.
-    fn check_at_rest(&mut self, _nodes: &BTreeMap<NodeId, &R>) -> Result<(), InvariantViolation> {
+    fn check_at_rest(&mut self, _nodes: &VecMap<NodeId, &R>) -> Result<(), InvariantViolation> {
         Ok(())
     }
 }

@@ -77,6 +77,7 @@ mod slow_apply;
 mod snapshot_transfer;
 mod traces;
 pub mod traitor;
+pub mod vec_map;
 pub mod wal;
 #[cfg(feature = "bundled")]
 pub mod zab;

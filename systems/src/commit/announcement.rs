@@ -1,6 +1,5 @@
 //! Sends a decision to the participants until all have acknowledged it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::types::{Message, Record, Steps, Trace, Tx};
@@ -8,6 +7,7 @@ use super::{Commit, Cx, Settings};
 use crate::api::MicroOp;
 use crate::replica::NodeId;
 use crate::skeleton::rules::Gate;
+use crate::vec_map::VecMap;
 
 /// The next retry interval: doubles up to half the request timeout. Without backoff, a node that stays down would be
 /// sent every pending decision over and over.
@@ -20,7 +20,7 @@ pub(super) fn back_off(last: Duration, settings: &Settings) -> Duration {
 pub(super) struct Announcement {
     commit: bool,
     participants: usize,
-    unacknowledged: BTreeMap<NodeId, Vec<MicroOp>>,
+    unacknowledged: VecMap<NodeId, Vec<MicroOp>>,
     /// When to resend it.
     at: Duration,
     /// The current retry interval.

@@ -1,6 +1,5 @@
 //! The coordinator, which collects votes and decides.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use super::{Commit, Cx};
 use crate::api::{Failure, MicroOp, Reply, Value};
 use crate::replica::{NodeId, RequestId};
 use crate::skeleton::rules::Gate;
+use crate::vec_map::VecMap;
 
 /// A transaction that a client requests.
 #[derive(Clone, Debug)]
@@ -28,7 +28,7 @@ pub(super) struct TransactionRequest {
 pub(super) struct OpenTransaction {
     pub(super) request: TransactionRequest,
     /// Each participant, with its vote if it has voted.
-    votes: BTreeMap<NodeId, Option<Vote>>,
+    votes: VecMap<NodeId, Option<Vote>>,
     /// The participants, each with the micro-operations that an abort must repeat.
     pub(super) branches: Steps,
     /// The deadline for votes. In 3PC, `None` once all have voted yes.
@@ -276,7 +276,7 @@ impl Commit {
 
     /// Assembles the read results from the votes, in the order of the micro-operations.
     fn read(&self, open: OpenTransaction) -> Reply {
-        let mut read: BTreeMap<NodeId, _> = BTreeMap::new();
+        let mut read: VecMap<NodeId, _> = VecMap::new();
         for (node, vote) in open.votes {
             if let Some(Vote::Yes(values)) = vote {
                 read.insert(node, values.into_iter());

@@ -1,7 +1,6 @@
 //! The termination protocol of an in-doubt participant. In 2PC it can only learn the outcome from a node that knows it.
 //! In 3PC the in-doubt participants can decide together.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::announcement::{back_off, outcome_message};
@@ -9,6 +8,7 @@ use super::settings::{Scheme, Termination};
 use super::types::{BranchStage, DecisionReason, Message, Record, Trace, Tx};
 use super::{Commit, Cx};
 use crate::replica::{Lsn, NodeId};
+use crate::vec_map::VecMap;
 
 /// A transaction whose outcome a node does not know.
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub(super) struct Doubt {
     /// 3PC: this is the coordinator, and all voted yes.
     all_voted_yes: bool,
     /// The stages reported by other in-doubt participants.
-    answers: BTreeMap<NodeId, BranchStage>,
+    answers: VecMap<NodeId, BranchStage>,
 }
 
 impl Doubt {
@@ -40,7 +40,7 @@ impl Doubt {
             stage_record: Lsn(0),
             restarted: false,
             all_voted_yes: false,
-            answers: BTreeMap::new(),
+            answers: VecMap::new(),
         }
     }
 

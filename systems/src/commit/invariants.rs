@@ -9,6 +9,7 @@ use super::types::{Trace, Tx};
 use super::{Commit, DurableState};
 use crate::invariants::{self, CheckTrace, InvariantViolation};
 use crate::replica::{Lsn, NodeId};
+use crate::vec_map::VecMap;
 
 /// C-I1: all participants that reach an outcome reach the same one (BHG §7.2, AC1).
 const AGREEMENT: (&str, &str) = ("C-I1", "one outcome");
@@ -38,7 +39,7 @@ pub struct TransactionHistories {
     transactions: BTreeMap<Tx, TransactionHistory>,
     doubts: BTreeMap<Tx, DoubtRecord>,
     /// How often each node has started.
-    start_counts: BTreeMap<NodeId, u32>,
+    start_counts: VecMap<NodeId, u32>,
 }
 
 /// The participants that were in doubt about a transaction, and the longest time that they held locks.
@@ -54,7 +55,7 @@ struct TransactionHistory {
     agreed: BTreeSet<NodeId>,
     /// The coordinator, if it decided to commit.
     committed_by: Option<NodeId>,
-    settled: BTreeMap<NodeId, bool>,
+    settled: VecMap<NodeId, bool>,
     /// The steps of a saga that are done and not compensated, in order.
     executed: Vec<NodeId>,
     /// The phases that each node applied, by incarnation, since a crash may undo one that was not durable.
@@ -287,7 +288,7 @@ impl invariants::Invariants<Commit> for TransactionHistories {
         Some(TERMINATION_LIMIT)
     }
 
-    fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Commit>) -> Result<(), InvariantViolation> {
+    fn check_at_rest(&mut self, nodes: &VecMap<NodeId, &Commit>) -> Result<(), InvariantViolation> {
         let unfinished = |state: &DurableState| {
             let open = state.open_branches().next().map(|(tx, _)| tx);
             let events = state.outbox.keys().chain(state.halves.keys());

@@ -30,6 +30,7 @@ use crate::invariants::{self, CheckTrace, InvariantViolation};
 use crate::observation::Health;
 use crate::replica::{Cluster, Lsn, NodeId};
 use crate::skeleton::Unsynced;
+use crate::vec_map::VecMap;
 
 const MONOTONE: (&str, &str) = ("G-I1", "versions never decrease");
 const ONE_VALUE: (&str, &str) = ("G-I2", "a version has one value");
@@ -49,12 +50,12 @@ const DETECTION: (&str, &str) = ("C-FD", "failure detection");
 pub struct TraceChecker {
     settings: Settings,
     /// For each node, the roster entries that changed since it started.
-    listed: BTreeMap<NodeId, BTreeMap<NodeId, Admission>>,
+    listed: VecMap<NodeId, VecMap<NodeId, Admission>>,
     /// The value of each version, as a hash.
     values: FxHashMap<(Arc<str>, Tag), u64>,
     /// Every version seen, and whether the client write that issued it has been seen too.
     given: FxHashMap<(Arc<str>, Tag), bool>,
-    held: BTreeMap<NodeId, FxHashMap<Arc<str>, Tag>>,
+    held: VecMap<NodeId, FxHashMap<Arc<str>, Tag>>,
 }
 
 impl TraceChecker {
@@ -222,13 +223,13 @@ pub struct Invariants {
     /// Every (observer, member) pair for which there has been a suspicion.
     doubted: BTreeSet<(NodeId, NodeId)>,
     /// The highest incarnation that each node gave itself.
-    incarnations: BTreeMap<NodeId, u32>,
+    incarnations: VecMap<NodeId, u32>,
     /// The highest incarnation of each node that others have learned.
-    learned: BTreeMap<NodeId, u32>,
+    learned: VecMap<NodeId, u32>,
     /// The highest admission number that each node gave itself.
-    admissions: BTreeMap<NodeId, u32>,
+    admissions: VecMap<NodeId, u32>,
     facts: TraceChecker,
-    logs: BTreeMap<NodeId, LoggedVersions>,
+    logs: VecMap<NodeId, LoggedVersions>,
     /// Client writes that are not yet known to be durable, in order.
     written: Unsynced<Written>,
     /// The newest version of each key that was durable at the node where it was written, and whether it removes the key.
@@ -240,12 +241,12 @@ impl Invariants {
     pub fn new(cluster: &Cluster) -> Self {
         Invariants {
             doubted: BTreeSet::new(),
-            incarnations: BTreeMap::new(),
-            learned: BTreeMap::new(),
-            admissions: BTreeMap::new(),
+            incarnations: VecMap::new(),
+            learned: VecMap::new(),
+            admissions: VecMap::new(),
             nodes: cluster.nodes.len(),
             facts: TraceChecker::new(cluster),
-            logs: BTreeMap::new(),
+            logs: VecMap::new(),
             written: Unsynced::default(),
             durable: BTreeMap::new(),
         }
@@ -259,7 +260,7 @@ impl Invariants {
         trace: &Trace,
     ) -> Result<(), InvariantViolation> {
         let broken = |name, what: String| Err(InvariantViolation::new(name, node, what));
-        let raise = |highest: &mut BTreeMap<NodeId, u32>, node, to: u32| {
+        let raise = |highest: &mut VecMap<NodeId, u32>, node, to: u32| {
             let highest = highest.entry(node).or_default();
             *highest = to.max(*highest);
         };
@@ -322,7 +323,7 @@ impl Invariants {
 }
 
 /// Checks that all nodes have the same roster and consider no member failed.
-fn check_rosters(nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), InvariantViolation> {
+fn check_rosters(nodes: &VecMap<NodeId, &Gossip>) -> Result<(), InvariantViolation> {
     for ((node, replica), (next, other)) in nodes.iter().zip(nodes.iter().cycle().skip(1)) {
         let (mine, theirs) = (&replica.roster, &other.roster);
         let failed = replica
@@ -398,7 +399,7 @@ impl invariants::Invariants<Gossip> for Invariants {
         self.durable.retain(|_, (tag, _)| tag.node != node);
     }
 
-    fn check_all(&mut self, _: &BTreeMap<NodeId, &Gossip>) -> Result<(), InvariantViolation> {
+    fn check_all(&mut self, _: &VecMap<NodeId, &Gossip>) -> Result<(), InvariantViolation> {
         self.facts.finish()
     }
 
@@ -407,7 +408,7 @@ impl invariants::Invariants<Gossip> for Invariants {
         Some(self.facts.settings.agrees_within(self.nodes)? * 2 + Duration::from_secs(10))
     }
 
-    fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Gossip>) -> Result<(), InvariantViolation> {
+    fn check_at_rest(&mut self, nodes: &VecMap<NodeId, &Gossip>) -> Result<(), InvariantViolation> {
         // A non-member does not gossip, so convergence is not required.
         if nodes
             .iter()

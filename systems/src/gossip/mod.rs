@@ -32,6 +32,7 @@ use crate::replica::{
     Cluster, ConfigError, Context, Durable, Event, MutantCounts, NodeId, Promise, Replica, RequestId, Role,
     Status,
 };
+use crate::vec_map::VecMap;
 
 mod compare;
 mod detect;
@@ -87,7 +88,7 @@ pub struct Gossip {
     /// The other members, sorted.
     others: Vec<NodeId>,
     /// By nonce.
-    meetings: BTreeMap<u64, PendingMeet>,
+    meetings: VecMap<u64, PendingMeet>,
     settings: Arc<Settings>,
     rules: Rules,
     /// A random incarnation ID, which keeps versions unique across restarts.
@@ -106,7 +107,7 @@ pub struct Gossip {
     period: u64,
     /// The node time-out, in periods.
     timeout: u64,
-    doubts: BTreeMap<NodeId, Suspicion>,
+    doubts: VecMap<NodeId, Suspicion>,
     /// The round-robin cursor for pinging the members in `doubts`.
     next_doubt: NodeId,
     /// The period of each node's last pong, by node number.

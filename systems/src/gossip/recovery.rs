@@ -13,6 +13,7 @@ use super::swim::Swim;
 use super::types::{Entry, Record, Timer, Trace};
 use super::{Cx, Gossip, StoredEntry, mutants};
 use crate::replica::{Cluster, Durable, NodeId};
+use crate::vec_map::VecMap;
 
 #[derive(Serialize, Deserialize)]
 struct SnapshotContents {
@@ -32,7 +33,7 @@ impl Gossip {
             last_pongs: vec![0; roster.admissions.len()],
             roster,
             roster_hash: 0,
-            meetings: BTreeMap::new(),
+            meetings: VecMap::new(),
             timeout: settings.timeout_periods().into(),
             settings: settings.into(),
             rules: mutants::rules(cluster.mutant.as_deref()),
@@ -47,7 +48,7 @@ impl Gossip {
             period: 0,
             next_doubt: me,
             swim: Swim::default(),
-            doubts: BTreeMap::new(),
+            doubts: VecMap::new(),
             records: 0,
         };
         let empty = durable.snapshot.is_none() && durable.records.is_empty();

@@ -4,8 +4,6 @@
 //! No majority is needed, so both sides of a partition declare each other dead. Unlike in the paper, dead members are
 //! still probed and may refute, which lets the sides merge again.
 
-use std::collections::BTreeMap;
-
 use rand::Rng as _;
 
 use super::marks::Place;
@@ -13,6 +11,7 @@ use super::types::{Message, Record, Timer, Trace, Update};
 use super::{Cx, Gossip, choose_unvisited};
 use crate::observation::Health;
 use crate::replica::{Lsn, NodeId};
+use crate::vec_map::VecMap;
 
 /// The maximum number of recent updates per message.
 const MAX_PIGGYBACKED: usize = 64;
@@ -28,13 +27,13 @@ pub(super) struct Swim {
     /// Its record in the log, until that is durable.
     pub(super) unsynced: Option<Lsn>,
     /// The newest known incarnation of each member that has raised its own.
-    incarnations: BTreeMap<NodeId, u32>,
+    incarnations: VecMap<NodeId, u32>,
     /// Members that this pass has not probed yet.
     pub(super) unprobed: Vec<NodeId>,
     /// This period's probe, until it is answered: the nonce, and the suspicion that follows otherwise.
     open: Option<(u64, Update)>,
     /// Members with an update to spread, and the number of times that it was sent.
-    news: BTreeMap<NodeId, u32>,
+    news: VecMap<NodeId, u32>,
 }
 
 impl Gossip {

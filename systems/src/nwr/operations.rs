@@ -1,12 +1,13 @@
 //! A coordinator's open operations.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::types::{Cell, Epoch, ForgottenRemovals, OperationKind, newest_tag};
 use crate::api::{Tag, Value};
 use crate::replica::{NodeId, RequestId};
+use crate::vec_map::VecMap;
 
 /// The phase of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,9 +60,9 @@ pub(super) struct Operation {
     /// The replicas that answered, in the order of counting.
     pub(super) answers: Vec<CountedReplica>,
     /// The purge summary of each replica that responded.
-    pub(super) forgotten: BTreeMap<NodeId, ForgottenRemovals>,
+    pub(super) forgotten: VecMap<NodeId, ForgottenRemovals>,
     /// A copy of `forgotten` from before the current round of queries.
-    pub(super) forgotten_before: BTreeMap<NodeId, ForgottenRemovals>,
+    pub(super) forgotten_before: VecMap<NodeId, ForgottenRemovals>,
     /// The newest tombstone among the responses that all replicas have, or have since purged.
     pub(super) known_to_all: Option<Tag>,
     /// The replicas that stored, in the order of counting.

@@ -5,20 +5,20 @@
 //! view. Responses from all but W − 1 members ensure this for every key. A node that lost its data needs all but W − 2,
 //! because its own acknowledgement may have been one of the W.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::marks::Place;
 use super::types::{Cell, Epoch, Message};
 use super::{Cx, Nwr};
 use crate::replica::NodeId;
+use crate::vec_map::VecMap;
 
 /// A data transfer for a new view.
 #[derive(Clone, Debug)]
 pub(super) struct Pulls {
     epoch: Epoch,
     /// The progress from each source node.
-    from: BTreeMap<NodeId, PullProgress>,
+    from: VecMap<NodeId, PullProgress>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,6 +1,5 @@
 //! Messages, log records and the other types of the protocol.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::api::{Reconfigure, Tag, Value};
 use crate::digest::digest;
 use crate::replica::{Lsn, NodeId, RequestId};
+use crate::vec_map::VecMap;
 
 /// The number of a ring view. Odd numbers are changes in progress.
 pub type Epoch = u64;
@@ -20,7 +20,7 @@ pub type Disk = u64;
 
 /// A version vector: the number of included writes of each actor (Parker et al., 1983). An actor is one incarnation of
 /// a node.
-pub type Clock = BTreeMap<(NodeId, u32), u64>;
+pub type Clock = VecMap<(NodeId, u32), u64>;
 
 /// One version of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -294,7 +294,7 @@ pub struct Identity {
     /// Whether the node may respond as a replica.
     pub ready: bool,
     /// The disks that other nodes have registered here.
-    pub known: BTreeMap<NodeId, Disk>,
+    pub known: VecMap<NodeId, Disk>,
 }
 
 /// The timers of a node.

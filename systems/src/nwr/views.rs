@@ -1,6 +1,6 @@
 //! Membership views and view changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::identity::Registration;
 use super::marks::Place;
@@ -8,6 +8,7 @@ use super::types::{Disk, Epoch, Message, Record, RingView, Ticket, Trace};
 use super::{Cx, Nwr};
 use crate::api::{Failure, Reconfigure, Reply, Response};
 use crate::replica::{NodeId, RequestId};
+use crate::vec_map::VecMap;
 
 /// The state of ring changes, both on the steward (the node that orders them) and on nodes that request them.
 #[derive(Clone, Debug, Default)]
@@ -17,7 +18,7 @@ pub(super) struct Steward {
     /// Who asked for the change under way: node and ticket.
     requester: BTreeSet<(NodeId, Ticket)>,
     /// Clients of this node that wait for a change.
-    waiting: BTreeMap<Ticket, (RequestId, Reconfigure, std::time::Duration)>,
+    waiting: VecMap<Ticket, (RequestId, Reconfigure, std::time::Duration)>,
 }
 
 /// Keys whose placement is traced with every view.

@@ -5,6 +5,7 @@ use std::fmt::Display;
 
 use super::Ballot;
 use crate::replica::NodeId;
+use crate::vec_map::VecMap;
 
 /// P-I1: "only a single value is chosen" (Paxos Made Simple §2.1).
 pub(crate) const AGREEMENT: (&str, &str) = ("P-I1", "agreement");
@@ -30,8 +31,8 @@ pub(crate) struct Ledger<K> {
 
 #[derive(Clone, Debug, Default)]
 struct Instance {
-    proposed: BTreeMap<Ballot, u64>,
-    votes: BTreeMap<Ballot, BTreeSet<NodeId>>,
+    proposed: VecMap<Ballot, u64>,
+    votes: VecMap<Ballot, BTreeSet<NodeId>>,
     chosen: Option<(Ballot, u64)>,
 }
 
@@ -112,7 +113,7 @@ impl<K: Ord + Clone + Display> Ledger<K> {
         &self,
         key: &K,
         (ballot, value): (Ballot, u64),
-        promises: &BTreeMap<NodeId, Ballot>,
+        promises: &VecMap<NodeId, Ballot>,
         quorum: impl Fn(&BTreeSet<NodeId>) -> bool,
     ) -> Result<(), Broken> {
         let none = Instance::default();

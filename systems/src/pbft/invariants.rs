@@ -17,6 +17,7 @@ use super::types::{Seq, Timestamp, Trace, Vote};
 use crate::invariants::{CheckTrace, InvariantViolation, Invariants};
 use crate::node_map::NodeMap;
 use crate::replica::{Cluster, Lsn, NodeId};
+use crate::vec_map::VecMap;
 
 type Name = (&'static str, &'static str);
 
@@ -58,7 +59,7 @@ pub struct TraceChecker {
     facts: BTreeMap<Seq, SequenceHistory>,
     applied: BTreeMap<(NodeId, Timestamp), Seq>,
     /// The requests that each node has applied of the batch that it is executing.
-    in_batch: BTreeMap<NodeId, Vec<(NodeId, Timestamp)>>,
+    in_batch: VecMap<NodeId, Vec<(NodeId, Timestamp)>>,
     /// Sequence numbers whose quorums are still to be counted; that needs the traces of all nodes up to then.
     uncounted: Vec<Seq>,
 }

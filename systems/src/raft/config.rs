@@ -1,12 +1,13 @@
 //! Cluster configurations (paper §6, thesis §4).
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
 use super::types::Index;
 use crate::replica::NodeId;
 use crate::skeleton::identity::Disk;
+use crate::vec_map::VecMap;
 
 /// The voters and the learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -18,7 +19,7 @@ pub struct Config {
     /// The non-voting members.
     pub learners: BTreeSet<NodeId>,
     /// The disks of the nodes that joined later. A node with a different disk has lost its promises.
-    pub disks: BTreeMap<NodeId, Disk>,
+    pub disks: VecMap<NodeId, Disk>,
 }
 
 impl Config {
@@ -166,10 +167,10 @@ mod tests {
     fn leaving_a_joint_configuration_drops_removed_nodes() {
         let mut joint = config(&[1, 2, 4]);
         joint.outgoing = Some(config(&[1, 2, 3]).voters);
-        joint.disks = BTreeMap::from([(NodeId(3), 33), (NodeId(4), 44)]);
+        joint.disks = VecMap::from([(NodeId(3), 33), (NodeId(4), 44)]);
         assert!(joint.is_voter(NodeId(3)));
         let left = joint.leave_joint();
         assert!(!left.is_member(NodeId(3)));
-        assert_eq!(left.disks, BTreeMap::from([(NodeId(4), 44)]));
+        assert_eq!(left.disks, VecMap::from([(NodeId(4), 44)]));
     }
 }

@@ -1,6 +1,6 @@
 //! Elections: PreVote, votes, becoming leader, stepping down (paper §5.2, §5.4.1; thesis §9.6, §6.2).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -13,11 +13,12 @@ use super::types::{HardState, Message, Payload, Position, Record, Term, Timer, T
 use super::{Cx, Leader, Raft, State};
 use crate::replica::{Lsn, NodeId};
 use crate::skeleton::identity::Disk;
+use crate::vec_map::VecMap;
 
 /// The number of grants that a candidate has received from each voter.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct VoteTally {
-    grants: BTreeMap<NodeId, usize>,
+    grants: VecMap<NodeId, usize>,
     /// The node's own vote counts when it is durable.
     pub(crate) own: Option<Lsn>,
 }
@@ -87,7 +88,7 @@ impl Raft {
         self.leader = None;
         let lsn = self.write_hard_state(cx);
         self.state = State::Candidate(VoteTally {
-            grants: BTreeMap::new(),
+            grants: VecMap::new(),
             own: Some(lsn),
         });
         let term = self.term;

@@ -9,13 +9,14 @@
 //! vote until it is removed and added again, if the system supports that. For a node that joins later, the
 //! configuration itself records the disk ID.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 
 use crate::replica::{Context, NodeId, Replica};
+use crate::vec_map::VecMap;
 
 /// A disk's ID, chosen at random when an empty disk is first used.
 pub type Disk = u64;
@@ -28,7 +29,7 @@ pub struct Identity {
     /// Whether it is registered as the only disk of an initial member.
     pub registered: bool,
     /// The disks that the other initial members have registered here.
-    pub known: BTreeMap<NodeId, Disk>,
+    pub known: VecMap<NodeId, Disk>,
 }
 
 /// The progress of a disk's registration.

@@ -1,16 +1,17 @@
 //! For invariants: facts that count only once the log record behind them is durable.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use crate::replica::{Lsn, NodeId};
+use crate::vec_map::VecMap;
 
 /// The facts of each node that wait for its disk, in the order of its log.
 #[derive(Clone, Debug)]
-pub(crate) struct Unsynced<T>(BTreeMap<NodeId, VecDeque<(Lsn, T)>>);
+pub(crate) struct Unsynced<T>(VecMap<NodeId, VecDeque<(Lsn, T)>>);
 
 impl<T> Default for Unsynced<T> {
     fn default() -> Self {
-        Unsynced(BTreeMap::new())
+        Unsynced(VecMap::new())
     }
 }
 

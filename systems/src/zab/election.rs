@@ -4,7 +4,7 @@
 //! election when a quorum has cast the same vote in its round and no better vote arrives for a while. An observer does
 //! the same, but has no vote.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::marks::Place;
@@ -12,6 +12,7 @@ use super::settings::ElectionMethod;
 use super::types::{Message, PeerState, Timer, Trace, Vote, Zxid};
 use super::{Cx, State, Zab};
 use crate::replica::NodeId;
+use crate::vec_map::VecMap;
 
 /// The placeholder that an observer votes for until it knows a candidate.
 const NOBODY: NodeId = NodeId(0);
@@ -22,9 +23,9 @@ pub(super) struct LeaderSearch {
     /// The node's vote for itself.
     own_vote: Vote,
     /// The last vote of each voter in this round.
-    votes: BTreeMap<NodeId, Vote>,
+    votes: VecMap<NodeId, Vote>,
     /// The latest notification from each following or leading node.
-    settled: BTreeMap<NodeId, SettledNotification>,
+    settled: VecMap<NodeId, SettledNotification>,
     /// Whether a quorum agrees and the final wait for a better vote is running.
     finalizing: bool,
     /// The delay before the vote is resent.
@@ -42,8 +43,8 @@ impl LeaderSearch {
     pub(super) fn new(own: Vote, wait: Duration) -> Self {
         LeaderSearch {
             own_vote: own,
-            votes: BTreeMap::new(),
-            settled: BTreeMap::new(),
+            votes: VecMap::new(),
+            settled: VecMap::new(),
             finalizing: false,
             wait,
         }
@@ -232,7 +233,7 @@ impl Zab {
     }
 
     /// The voters that cast `vote` in this round.
-    fn voters_for(&self, votes: &BTreeMap<NodeId, Vote>, vote: Vote) -> BTreeSet<NodeId> {
+    fn voters_for(&self, votes: &VecMap<NodeId, Vote>, vote: Vote) -> BTreeSet<NodeId> {
         let agree = votes.iter().filter(|(_, other)| **other == vote);
         agree
             .map(|(node, _)| *node)

@@ -1,6 +1,6 @@
 //! The leader's state, its handling of learners' messages, and stepping down.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::machine::StateMachine;
@@ -9,6 +9,7 @@ use super::reads::PendingSync;
 use super::types::{Epoch, Message, Timer, Trace, Zxid};
 use super::{Cx, State, Zab};
 use crate::replica::{Lsn, NodeId};
+use crate::vec_map::VecMap;
 
 /// A leader's phase (paper, phases 1 to 3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +57,7 @@ pub(super) struct Leading {
     /// The epoch and the last transaction that it had when it began.
     pub(super) had: (Epoch, Zxid),
     /// The accepted epoch that each voter reported.
-    pub(super) accepted: BTreeMap<NodeId, Epoch>,
+    pub(super) accepted: VecMap<NodeId, Epoch>,
     /// The highest accepted epoch that any server reported, including observers.
     pub(super) latest: Epoch,
     /// The voters that accepted this epoch.
@@ -67,7 +68,7 @@ pub(super) struct Leading {
     pub(super) adopted: BTreeSet<NodeId>,
     /// The LSN that must be durable before the leader counts itself in `adopted`.
     pub(super) own_adoption: Option<Lsn>,
-    pub(super) learners: BTreeMap<NodeId, Learner>,
+    pub(super) learners: VecMap<NodeId, Learner>,
     /// The last round of heartbeats that was begun, and the last that a quorum answered.
     pub(super) round: u64,
     pub(super) confirmed: u64,
@@ -82,13 +83,13 @@ impl Leading {
             phase: Phase::Discovery,
             epoch: 0,
             had,
-            accepted: BTreeMap::from([(me, accepted)]),
+            accepted: VecMap::from([(me, accepted)]),
             latest: accepted,
             agreed: BTreeSet::new(),
             own_agreement: None,
             adopted: BTreeSet::new(),
             own_adoption: None,
-            learners: BTreeMap::new(),
+            learners: VecMap::new(),
             round: 0,
             confirmed: 0,
             syncs: VecDeque::new(),

@@ -10,7 +10,6 @@
 //! messages of other sessions are ignored. Messages that need not wait for an fsync use `send_now`. Order matters only
 //! among messages that are gated in the same way.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::invariants::CheckTrace;
@@ -18,6 +17,7 @@ use crate::marks::Marks;
 use crate::replica::{
     Cluster, ConfigError, Context, Durable, Event, Lsn, MutantCounts, NodeId, Promise, Replica, Role, Status,
 };
+use crate::vec_map::VecMap;
 
 mod apply;
 mod broadcast;
@@ -86,7 +86,7 @@ pub struct Zab {
     /// The ID of the latest session with a leader. IDs count up from a nonce of this incarnation.
     session: u64,
     /// The last session of each learner that this node has ended, as a leader or before it was one.
-    closed_sessions: BTreeMap<NodeId, u64>,
+    closed_sessions: VecMap<NodeId, u64>,
     /// Whether the slow state machine has a batch in progress.
     applying: bool,
     requests: Requests,

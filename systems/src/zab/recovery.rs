@@ -1,7 +1,5 @@
 //! Recovery from durable state.
 
-use std::collections::BTreeMap;
-
 use rand::Rng;
 
 use super::election::LeaderSearch;
@@ -12,6 +10,7 @@ use super::types::{Epochs, Record, Shared, Trace, Vote, Zxid};
 use super::{Cx, Log, State, StateMachine, Zab, mutants, voters};
 use crate::digest::digest;
 use crate::replica::{Cluster, Durable, Lsn, NodeId};
+use crate::vec_map::VecMap;
 
 impl Zab {
     pub(super) fn start(cluster: &Cluster, me: NodeId, durable: Durable<Record>, cx: &mut Cx) -> Self {
@@ -38,7 +37,7 @@ impl Zab {
             vote: nobody,
             state: State::Looking(LeaderSearch::new(nobody, settings.notify)),
             session: nonce,
-            closed_sessions: BTreeMap::new(),
+            closed_sessions: VecMap::new(),
             applying: false,
             requests: Requests::new(nonce),
             settings: settings.into(),

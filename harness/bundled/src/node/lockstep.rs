@@ -1,12 +1,13 @@
 //! Lockstep mode: the node takes one step at a time, when the control node says so and with the clock readings it supplies.
 //! Messages, responses and disk writes are real; only the timing is controlled.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use perjury_simulator::lockstep::effect_hash;
 use perjury_systems::api::{Request, Response};
 use perjury_systems::driver::{self, Driver};
 use perjury_systems::replica::{Event, Lsn, NodeId, Output, Replica, RequestId};
+use perjury_systems::vec_map::VecMap;
 use rustc_hash::FxHashMap;
 use tokio::sync::{mpsc, oneshot};
 
@@ -30,7 +31,7 @@ pub(super) struct LockstepNode<R: Replica> {
     pub disk: DiskHandle,
     pub trace: Option<TraceFile>,
     pub incarnation: u64,
-    messages: BTreeMap<NodeId, VecDeque<R::Message>>,
+    messages: VecMap<NodeId, VecDeque<R::Message>>,
     requests: VecDeque<(Request, oneshot::Sender<Response>)>,
     waiting: FxHashMap<u64, oneshot::Sender<Response>>,
     next_request: u64,
@@ -56,7 +57,7 @@ impl<R: Replica> LockstepNode<R> {
             disk,
             trace,
             incarnation,
-            messages: BTreeMap::new(),
+            messages: VecMap::new(),
             requests: VecDeque::new(),
             waiting: FxHashMap::default(),
             next_request: 0,

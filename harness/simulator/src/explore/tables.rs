@@ -6,12 +6,12 @@
 //! step, the step of the image is compared with the image of the step. A system that treats nodes differently is
 //! reported as [`Asymmetric`].
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::rc::Rc;
 
 use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::replica::NodeId;
+use perjury_systems::vec_map::VecMap;
 use rustc_hash::FxHashMap;
 
 use super::bounds::Resource;
@@ -90,7 +90,7 @@ pub(super) struct TransitionTables<R: Explored> {
     message_numbers: TextInterner,
     message_images: Vec<u32>,
 
-    timers: BTreeMap<R::Timer, u32>,
+    timers: VecMap<R::Timer, u32>,
     timer_lists: Vec<Vec<(u32, Resource)>>,
     pub(super) inboxes: SliceInterner,
     inbox_images: Vec<u32>,
@@ -137,7 +137,7 @@ impl<R: Explored> TransitionTables<R> {
             messages: Vec::new(),
             message_numbers: TextInterner::default(),
             message_images: Vec::new(),
-            timers: BTreeMap::new(),
+            timers: VecMap::new(),
             timer_lists: Vec::new(),
             inboxes: SliceInterner::new(),
             inbox_images: vec![NONE; symmetry.len()],

@@ -1,6 +1,5 @@
 //! Runs the steps of nodes and executes their outputs.
 
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use perjury_systems::api::Request;
 use perjury_systems::driver::{Clocks, Driver};
 use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::replica::{Event, Lsn, NodeId, Output, Replica, RequestId};
+use perjury_systems::vec_map::VecMap;
 use perjury_systems::wal::Decoder;
 
 use super::chance::{MILLION, draw_below, hash_uniform, heavy_tailed_of};
@@ -578,7 +578,7 @@ impl<R: Replica, A> World<R, A> {
     }
 }
 
-fn running_replicas<R: Replica>(machines: &[SimulatedNode<R>]) -> BTreeMap<NodeId, &R> {
+fn running_replicas<R: Replica>(machines: &[SimulatedNode<R>]) -> VecMap<NodeId, &R> {
     let numbered = (1..).map(NodeId).zip(machines);
     numbered
         .filter_map(|(node, machine)| Some((node, machine.driver.as_ref()?.replica())))

@@ -2,13 +2,14 @@
 
 mod parts;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::replica::{NodeId, Output, Replica};
 use crate::traitor::{FalseMessage, Lie};
+use crate::vec_map::VecMap;
 
 /// The number of earlier messages kept per kind.
 const REMEMBERED_MESSAGES: usize = 8;
@@ -35,7 +36,7 @@ impl<R: Replica> Liar<R> {
     pub(crate) fn new(lie: Lie, correct: Vec<NodeId>, node: &ChaCha8Rng) -> Self {
         let mut rng = node.clone();
         rng.set_stream(1);
-        let earlier = BTreeMap::new();
+        let earlier = VecMap::new();
         Liar {
             lie,
             correct,
@@ -169,7 +170,7 @@ impl<R: Replica> Liar<R> {
 #[derive(Clone, Debug)]
 struct Mutator {
     rng: ChaCha8Rng,
-    earlier: BTreeMap<u8, Vec<Vec<u8>>>,
+    earlier: VecMap<u8, Vec<Vec<u8>>>,
 }
 
 impl Mutator {

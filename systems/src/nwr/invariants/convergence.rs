@@ -12,6 +12,7 @@ use super::siblings::Siblings;
 use crate::api::Tag;
 use crate::invariants::InvariantViolation;
 use crate::replica::{Lsn, NodeId};
+use crate::vec_map::VecMap;
 
 const NAME: (&str, &str) = ("Q-I5", "convergence");
 
@@ -34,7 +35,7 @@ struct OwedHint {
 pub(super) struct Convergence {
     settings: Settings,
     /// The undelivered hints at each node.
-    hints: BTreeMap<NodeId, Vec<OwedHint>>,
+    hints: VecMap<NodeId, Vec<OwedHint>>,
     /// The newest purged tombstone, by node and key.
     forgotten: BTreeMap<(NodeId, Arc<str>), Tag>,
 }
@@ -43,7 +44,7 @@ impl Convergence {
     pub(super) fn new(settings: Settings) -> Self {
         Convergence {
             settings,
-            hints: BTreeMap::new(),
+            hints: VecMap::new(),
             forgotten: BTreeMap::new(),
         }
     }
@@ -108,7 +109,7 @@ impl Convergence {
 
     pub(super) fn check(
         &self,
-        nodes: &BTreeMap<NodeId, &Nwr>,
+        nodes: &VecMap<NodeId, &Nwr>,
         siblings: &Siblings,
     ) -> Result<(), InvariantViolation> {
         // Ignore nodes with an outdated view: one that left keeps stale data, but gets no requests.

@@ -1,6 +1,5 @@
 //! Q-I3: a write that a coordinator counts as stored is durable at that replica, or was before the replica lost its disk.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
@@ -9,6 +8,7 @@ use super::super::types::Trace;
 use crate::api::Tag;
 use crate::replica::{Lsn, NodeId};
 use crate::skeleton::Unsynced;
+use crate::vec_map::VecMap;
 
 pub(super) const NAME: (&str, &str) = ("Q-I3", "acknowledged writes are durable");
 
@@ -18,7 +18,7 @@ pub(super) struct Durability {
     /// The writes that are not known to be durable, in order.
     written: Unsynced<(Arc<str>, Tag)>,
     /// The newest version of each key that ever was durable.
-    durable: BTreeMap<NodeId, FxHashMap<Arc<str>, Tag>>,
+    durable: VecMap<NodeId, FxHashMap<Arc<str>, Tag>>,
 }
 
 impl Durability {

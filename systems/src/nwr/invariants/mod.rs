@@ -21,13 +21,13 @@
 //! - H-I6: a hash that equals a token belongs to that token.
 //! - H-I7: acknowledged writes survive a membership change.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::types::Trace;
 use super::{Nwr, Settings};
 use crate::invariants::{self, InvariantViolation};
 use crate::replica::{Cluster, Lsn, NodeId};
+use crate::vec_map::VecMap;
 
 mod convergence;
 mod durability;
@@ -103,7 +103,7 @@ impl invariants::Invariants<Nwr> for Invariants {
         self.convergence.within()
     }
 
-    fn check_at_rest(&mut self, nodes: &BTreeMap<NodeId, &Nwr>) -> Result<(), InvariantViolation> {
+    fn check_at_rest(&mut self, nodes: &VecMap<NodeId, &Nwr>) -> Result<(), InvariantViolation> {
         self.convergence.check(nodes, &self.siblings)
     }
 }

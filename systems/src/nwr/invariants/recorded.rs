@@ -12,6 +12,7 @@ use super::placement::ReferenceRing;
 use crate::api::Tag;
 use crate::invariants::{CheckTrace, InvariantViolation};
 use crate::replica::{Cluster, NodeId};
+use crate::vec_map::VecMap;
 
 pub(super) const MONOTONE: (&str, &str) = ("Q-I1", "a replica's versions never decrease");
 const FUNCTION: (&str, &str) = ("Q-I2", "a version has one value");
@@ -25,7 +26,7 @@ const DISTINCT: (&str, &str) = ("H-I5", "replicas are distinct nodes");
 pub struct RecordedSteps {
     settings: Settings,
     /// The newest version of each key at each node.
-    held: BTreeMap<NodeId, FxHashMap<Arc<str>, Tag>>,
+    held: VecMap<NodeId, FxHashMap<Arc<str>, Tag>>,
     values: FxHashMap<(Arc<str>, Tag), u64>,
     /// The view of each epoch, and the nodes that adopted it and still have it.
     views: BTreeMap<u64, (RingView, BTreeSet<NodeId>)>,
@@ -39,7 +40,7 @@ impl RecordedSteps {
     pub fn new(settings: Settings) -> Self {
         RecordedSteps {
             settings,
-            held: BTreeMap::new(),
+            held: VecMap::new(),
             values: FxHashMap::default(),
             views: BTreeMap::new(),
             empty: BTreeSet::new(),

@@ -2,7 +2,6 @@
 //!
 //! Keys that the node had dropped are not checked, because the record of dropping them may or may not have survived.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
@@ -14,6 +13,7 @@ use super::siblings::Siblings;
 use crate::api::Tag;
 use crate::replica::{Lsn, NodeId};
 use crate::skeleton::Unsynced;
+use crate::vec_map::VecMap;
 
 /// The versions of a key at a replica: one, or siblings.
 type Tags = Vec<Tag>;
@@ -24,7 +24,7 @@ pub(super) struct Restarts {
     settings: Settings,
     /// The writes that are not known to be durable, in order.
     written: Unsynced<(Arc<str>, Tags)>,
-    durable: BTreeMap<NodeId, FxHashMap<Arc<str>, Tags>>,
+    durable: VecMap<NodeId, FxHashMap<Arc<str>, Tags>>,
 }
 
 impl Restarts {
@@ -32,7 +32,7 @@ impl Restarts {
         Restarts {
             settings: settings.clone(),
             written: Unsynced::default(),
-            durable: BTreeMap::new(),
+            durable: VecMap::new(),
         }
     }
 

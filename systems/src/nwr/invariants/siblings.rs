@@ -3,7 +3,7 @@
 //! Causality is derived from the versions that coordinators report having read, not from version vectors, because a
 //! wrong vector can claim to include versions that were never read.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -14,6 +14,7 @@ use super::super::types::{OperationKind, Trace, Version};
 use super::recorded::keep_own;
 use crate::api::Tag;
 use crate::replica::NodeId;
+use crate::vec_map::VecMap;
 
 pub(super) const NAME: (&str, &str) = ("Q-I6", "acknowledged versions are not lost");
 
@@ -25,14 +26,14 @@ pub(super) struct Siblings {
     /// The direct predecessors of each version.
     replaces: FxHashMap<(Arc<str>, Tag), Vec<Tag>>,
     acknowledged: FxHashSet<(Arc<str>, Tag)>,
-    held: BTreeMap<NodeId, FxHashMap<Arc<str>, Vec<Tag>>>,
+    held: VecMap<NodeId, FxHashMap<Arc<str>, Vec<Tag>>>,
     /// The hints at each node. A fallback node counts for its hint, regardless of its own copy of the key.
     hinted: FxHashSet<(NodeId, Arc<str>, Tag)>,
     /// Each node's epoch, provided that its current disk has all the writes that it acknowledged in that epoch.
-    epochs: BTreeMap<NodeId, u64>,
+    epochs: VecMap<NodeId, u64>,
     /// The epoch in which each node lost its disk. Its earlier acknowledgements still count, because it serves no reads
     /// until a later view has restored its data.
-    lost: BTreeMap<NodeId, u64>,
+    lost: VecMap<NodeId, u64>,
 }
 
 impl Siblings {
@@ -42,10 +43,10 @@ impl Siblings {
             settings: settings.clone(),
             replaces: FxHashMap::default(),
             acknowledged: FxHashSet::default(),
-            held: BTreeMap::new(),
+            held: VecMap::new(),
             hinted: FxHashSet::default(),
-            epochs: BTreeMap::new(),
-            lost: BTreeMap::new(),
+            epochs: VecMap::new(),
+            lost: VecMap::new(),
         }
     }
 

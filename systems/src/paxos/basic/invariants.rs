@@ -13,6 +13,7 @@ use crate::paxos::Ballot;
 use crate::paxos::ledger::{ACCEPTORS, AGREEMENT, Broken, LEARNED, Ledger, ONE_VALUE, VALIDITY, is_majority};
 use crate::replica::{Lsn, NodeId};
 use crate::skeleton::Unsynced;
+use crate::vec_map::VecMap;
 
 /// An acceptor's promise and vote for a register.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,12 +32,12 @@ pub struct Invariants {
     ledger: Ledger<Key>,
     requested: BTreeMap<Key, BTreeSet<u64>>,
     /// Each acceptor's durable commitments, by register.
-    durable: BTreeMap<Key, BTreeMap<NodeId, Commitments>>,
+    durable: BTreeMap<Key, VecMap<NodeId, Commitments>>,
     /// Each acceptor's commitments in its current incarnation, including unsynced ones.
-    current: BTreeMap<NodeId, BTreeMap<Key, Commitments>>,
+    current: VecMap<NodeId, BTreeMap<Key, Commitments>>,
     pending: Unsynced<Statement>,
     /// The promises on wiped disks. They still hold, because those nodes no longer respond.
-    lost: BTreeMap<Key, BTreeMap<NodeId, Ballot>>,
+    lost: BTreeMap<Key, VecMap<NodeId, Ballot>>,
 }
 
 impl invariants::Invariants<BasicPaxos> for Invariants {
@@ -68,7 +69,7 @@ impl invariants::Invariants<BasicPaxos> for Invariants {
         }
     }
 
-    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &BasicPaxos>) -> Result<(), InvariantViolation> {
+    fn check_all(&mut self, nodes: &VecMap<NodeId, &BasicPaxos>) -> Result<(), InvariantViolation> {
         for (node, paxos) in nodes {
             for (key, instance) in paxos.instances() {
                 if let Some((_, offer)) = instance.chosen() {
@@ -90,7 +91,7 @@ impl Invariants {
             ledger: Ledger::default(),
             requested: BTreeMap::new(),
             durable: BTreeMap::new(),
-            current: BTreeMap::new(),
+            current: VecMap::new(),
             pending: Unsynced::default(),
             lost: BTreeMap::new(),
         }
@@ -238,7 +239,7 @@ pub struct TraceChecker {
     requested: BTreeSet<(Key, u64)>,
     proposed: BTreeMap<(Key, Ballot), u64>,
     learned: BTreeMap<Key, (NodeId, u64)>,
-    voters: BTreeMap<(Key, u64), BTreeMap<Ballot, BTreeSet<NodeId>>>,
+    voters: BTreeMap<(Key, u64), VecMap<Ballot, BTreeSet<NodeId>>>,
     nodes: BTreeSet<NodeId>,
 }
 

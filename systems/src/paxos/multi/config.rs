@@ -1,13 +1,14 @@
 //! Configurations, indexed by the first slot that they govern. A configuration takes effect some slots after the one in
 //! which it is chosen, so every proposer for a slot knows its acceptors (PMMC §4.4).
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
 use super::types::Slot;
 use crate::replica::NodeId;
 use crate::skeleton::identity::Disk;
+use crate::vec_map::VecMap;
 
 /// The voters and the learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -17,7 +18,7 @@ pub struct Config {
     /// The non-voting members.
     pub learners: BTreeSet<NodeId>,
     /// The disks of the nodes that joined later. A node with a different disk has lost its promises.
-    pub disks: BTreeMap<NodeId, Disk>,
+    pub disks: VecMap<NodeId, Disk>,
 }
 
 impl Config {

@@ -13,6 +13,7 @@ use super::types::{Message, Slot, Timer, Trace, Value};
 use super::{Cx, Paxos, State};
 use crate::paxos::Ballot;
 use crate::replica::NodeId;
+use crate::vec_map::VecMap;
 
 impl Paxos {
     /// Chooses a new random election timeout.
@@ -85,7 +86,7 @@ impl Paxos {
     }
 
     /// The acceptors of the current and pending configurations, each with its expected disk.
-    pub(super) fn acceptors(&self) -> BTreeMap<NodeId, Option<u64>> {
+    pub(super) fn acceptors(&self) -> VecMap<NodeId, Option<u64>> {
         let configs = self.configs.in_force_from(self.executed() + 1);
         let voters = configs.flat_map(|config| {
             config
@@ -162,7 +163,7 @@ impl Paxos {
         let until = cx.now + self.settings.election_timeout;
         let readers = match self.settings.reads {
             ReadMode::Replicas => unbound.map(|node| (node, until)).collect(),
-            _ => BTreeMap::new(),
+            _ => VecMap::new(),
         };
         cx.trace(Trace::BecameLeader { ballot });
         self.leader = Some(self.me);
@@ -176,7 +177,7 @@ impl Paxos {
             queue: VecDeque::new(),
             outbox: Vec::new(),
             last_notice: 0,
-            peers: BTreeMap::new(),
+            peers: VecMap::new(),
             round: 0,
             confirmed: 0,
             rounds: VecDeque::new(),

@@ -19,6 +19,7 @@ use crate::paxos::Ballot;
 use crate::paxos::ledger::{ACCEPTORS, AGREEMENT, Broken, LEARNED, Ledger, ONE_VALUE, VALIDITY, is_majority};
 use crate::replica::{Cluster, Lsn, NodeId, RequestId};
 use crate::skeleton::Unsynced;
+use crate::vec_map::VecMap;
 
 /// P-I6 for whole replicas: a gap-free prefix of the same decrees, and so equal states (PMMC §2).
 const EXECUTION: (&str, &str) = ("P-I6", "equal executions");
@@ -40,7 +41,7 @@ struct Executions {
     decrees: BTreeMap<Slot, u64>,
     states: FxHashMap<Slot, u64>,
     effects: FxHashMap<Session, Slot>,
-    executed: BTreeMap<NodeId, Slot>,
+    executed: VecMap<NodeId, Slot>,
 }
 
 impl Executions {
@@ -122,11 +123,11 @@ pub struct Invariants {
     ledger: Ledger<Slot>,
     requested: BTreeSet<u64>,
     /// Each acceptor's durable commitments. `current` also includes the unsynced ones.
-    durable: BTreeMap<NodeId, Commitments>,
-    current: BTreeMap<NodeId, Commitments>,
+    durable: VecMap<NodeId, Commitments>,
+    current: VecMap<NodeId, Commitments>,
     pending: Unsynced<Statement>,
     /// The promises on wiped disks. They hold until the node rejoins, because it does not respond until then.
-    lost: BTreeMap<NodeId, Ballot>,
+    lost: VecMap<NodeId, Ballot>,
     executions: Executions,
     /// The highest ballot that had a leader, and that leader.
     leader: (Ballot, Option<NodeId>),
@@ -162,7 +163,7 @@ impl invariants::Invariants<Paxos> for Invariants {
         }
     }
 
-    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Paxos>) -> Result<(), InvariantViolation> {
+    fn check_all(&mut self, nodes: &VecMap<NodeId, &Paxos>) -> Result<(), InvariantViolation> {
         for (node, paxos) in nodes {
             let executed = paxos.machine().applied();
             if executed > 0 && self.ledger.chosen(&executed).is_none() {
@@ -183,10 +184,10 @@ impl Invariants {
             configs: Configs::new(Config::initial(&cluster.members)),
             ledger: Ledger::default(),
             requested: BTreeSet::new(),
-            durable: BTreeMap::new(),
-            current: BTreeMap::new(),
+            durable: VecMap::new(),
+            current: VecMap::new(),
             pending: Unsynced::default(),
-            lost: BTreeMap::new(),
+            lost: VecMap::new(),
             executions: Executions::default(),
             leader: (Ballot::NONE, None),
             acknowledged: 0,
@@ -319,12 +320,12 @@ impl Invariants {
     }
 
     /// The durable promises of all nodes, also on lost disks.
-    fn promises(&self) -> BTreeMap<NodeId, Ballot> {
+    fn promises(&self) -> VecMap<NodeId, Ballot> {
         let on_disk = self
             .durable
             .iter()
             .map(|(node, acceptor)| (*node, acceptor.promised));
-        let mut promises: BTreeMap<NodeId, Ballot> = on_disk.collect();
+        let mut promises: VecMap<NodeId, Ballot> = on_disk.collect();
         for (node, lost) in &self.lost {
             let promised = promises.entry(*node).or_default();
             *promised = (*promised).max(*lost);
@@ -405,7 +406,7 @@ pub struct TraceChecker {
     executions: Executions,
     proposed: BTreeMap<(Slot, Ballot), u64>,
     learned: BTreeMap<Slot, u64>,
-    leaders: BTreeMap<Ballot, NodeId>,
+    leaders: VecMap<Ballot, NodeId>,
 }
 
 impl CheckTrace<Trace> for TraceChecker {

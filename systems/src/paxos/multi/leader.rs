@@ -11,6 +11,7 @@ use super::types::{ClockReading, Decree, Message, Slot, Trace, Value};
 use super::{Cx, Paxos, State};
 use crate::paxos::Ballot;
 use crate::replica::{NodeId, RequestId};
+use crate::vec_map::VecMap;
 
 /// The number of heartbeat rounds whose start times a leader keeps.
 pub(super) const REMEMBERED_ROUNDS: usize = 64;
@@ -74,7 +75,7 @@ pub(crate) struct Leader {
     pub(crate) outbox: Vec<(Slot, Value)>,
     /// The slot in the last commit notice sent.
     pub(crate) last_notice: Slot,
-    pub(crate) peers: BTreeMap<NodeId, Peer>,
+    pub(crate) peers: VecMap<NodeId, Peer>,
     pub(crate) round: u64,
     pub(crate) confirmed: u64,
     pub(crate) rounds: VecDeque<Round>,
@@ -84,7 +85,7 @@ pub(crate) struct Leader {
     pub(crate) caught_up: ((Slot, u64), Duration),
     pub(crate) reads: VecDeque<super::reads::LeaderRead>,
     /// The expiry of each replica's read lease, on this node's clock.
-    pub(crate) readers: BTreeMap<NodeId, Duration>,
+    pub(crate) readers: VecMap<NodeId, Duration>,
     pub(crate) change: Option<MembershipChange>,
     /// The request and deadline of a pending leadership transfer.
     pub(crate) handing_over: Option<(RequestId, Duration)>,
@@ -125,7 +126,7 @@ pub(crate) struct Round {
     pub(crate) number: u64,
     pub(crate) began: Duration,
     /// Each peer's last clock reading when the round started, with its arrival time.
-    pub(crate) clocks: BTreeMap<NodeId, (ClockReading, Duration)>,
+    pub(crate) clocks: VecMap<NodeId, (ClockReading, Duration)>,
 }
 
 impl Paxos {

@@ -4,7 +4,6 @@
 //! The oracle is a single committed log, which is extended when a leader commits by counting replicas. Every commit,
 //! applied entry and acknowledgement must agree with it.
 
-use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
@@ -17,6 +16,7 @@ use crate::raft::Raft;
 use crate::raft::config::Config;
 use crate::raft::types::{Index, Position, Term, Trace};
 use crate::replica::{NodeId, RequestId};
+use crate::vec_map::VecMap;
 
 pub(super) const NAME: (&str, &str) = ("R-I5", "state-machine safety");
 
@@ -176,7 +176,7 @@ impl CommittedLog {
     }
 
     /// Compares every node's committed entries with the committed log.
-    pub(super) fn check_everything(&self, nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), InvariantViolation> {
+    pub(super) fn check_everything(&self, nodes: &VecMap<NodeId, &Raft>) -> Result<(), InvariantViolation> {
         for (node, raft) in nodes {
             for index in raft.log().base().index + 1..=raft.commit() {
                 if let Some(entry) = raft.log().entry(index) {

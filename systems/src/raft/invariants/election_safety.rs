@@ -1,16 +1,15 @@
 //! R-I1, election safety: "at most one leader can be elected in a given term" (paper §5.2, figure 3).
 
-use std::collections::BTreeMap;
-
 use super::NodeStep;
 use crate::raft::types::{Term, Trace};
 use crate::replica::NodeId;
+use crate::vec_map::VecMap;
 
 pub(super) const NAME: (&str, &str) = ("R-I1", "election safety");
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct ElectionSafety {
-    leaders: BTreeMap<Term, NodeId>,
+    leaders: VecMap<Term, NodeId>,
 }
 
 impl ElectionSafety {

@@ -3,7 +3,6 @@
 //!
 //! By induction it is enough that index and term determine the payload and the term of the entry before it.
 
-use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
 use rustc_hash::FxHashMap;
@@ -15,6 +14,7 @@ use crate::raft::Raft;
 use crate::raft::log::Log;
 use crate::raft::types::{Index, Position, Term, Trace};
 use crate::replica::NodeId;
+use crate::vec_map::VecMap;
 
 pub(super) const NAME: (&str, &str) = ("R-I3", "log matching");
 
@@ -80,7 +80,7 @@ impl LogMatching {
 }
 
 /// Compares every pair of logs.
-pub(super) fn check_everything(nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), InvariantViolation> {
+pub(super) fn check_everything(nodes: &VecMap<NodeId, &Raft>) -> Result<(), InvariantViolation> {
     let logs: Vec<(NodeId, &Log)> = nodes.iter().map(|(node, raft)| (*node, raft.log())).collect();
     for (position, (node, one)) in logs.iter().enumerate() {
         for (other_node, other) in &logs[position + 1..] {

@@ -7,14 +7,13 @@
 //! durable state across incarnations. [`TraceChecker`] checks the invariants that need only each node's traces in order,
 //! so it also works for real processes.
 
-use std::collections::BTreeMap;
-
 use super::Raft;
 use super::config::Config;
 use super::types::{Index, Term, Trace};
 use crate::invariants::{self, InvariantViolation};
 use crate::node_map::NodeMap;
 use crate::replica::{Lsn, NodeId};
+use crate::vec_map::VecMap;
 
 mod append_only;
 mod committed_log;
@@ -263,7 +262,7 @@ impl invariants::Invariants<Raft> for Invariants {
         self.votes.on_wiped(node);
     }
 
-    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Raft>) -> Result<(), InvariantViolation> {
+    fn check_all(&mut self, nodes: &VecMap<NodeId, &Raft>) -> Result<(), InvariantViolation> {
         log_matching::check_everything(nodes)?;
         self.oracle.check_everything(nodes)
     }

@@ -7,17 +7,18 @@ use super::{committed_log, effects, election_safety, own_term, state_hash, votes
 use crate::invariants::{CheckTrace, InvariantViolation};
 use crate::raft::types::{Index, Term, Trace};
 use crate::replica::{NodeId, Status};
+use crate::vec_map::VecMap;
 
 /// Checks the invariants that need only traces.
 #[derive(Clone, Debug, Default)]
 pub struct TraceChecker {
     election_safety: election_safety::ElectionSafety,
     applied: BTreeMap<Index, (Term, u64)>,
-    counted: BTreeMap<(NodeId, Term), NodeId>,
+    counted: VecMap<(NodeId, Term), NodeId>,
     cast: CastVotes,
-    terms: BTreeMap<NodeId, Term>,
+    terms: VecMap<NodeId, Term>,
     /// The last term voted in by each node that restarted empty. It may have lost its disk, which is not a violation.
-    lost_terms: BTreeMap<NodeId, Term>,
+    lost_terms: VecMap<NodeId, Term>,
     state_hash: state_hash::StateHash,
     effects: effects::Effects,
 }
@@ -136,7 +137,7 @@ impl TraceChecker {
 
 /// Each node's votes, in its own order. None marks a restart in an earlier term.
 #[derive(Clone, Debug, Default)]
-struct CastVotes(BTreeMap<NodeId, BTreeMap<Term, Vec<Option<NodeId>>>>);
+struct CastVotes(VecMap<NodeId, VecMap<Term, Vec<Option<NodeId>>>>);
 
 impl CastVotes {
     fn note_vote(&mut self, voter: NodeId, term: Term, candidate: NodeId) {
@@ -149,7 +150,7 @@ impl CastVotes {
     }
 
     fn last_term(&self, voter: NodeId) -> Term {
-        let last = self.0.get(&voter).and_then(BTreeMap::last_key_value);
+        let last = self.0.get(&voter).and_then(VecMap::last_key_value);
         last.map_or(0, |(term, _)| *term)
     }
 

@@ -4,12 +4,11 @@
 //! A node may forget state that was not durable when it stopped, because no other node can have observed it. A vote is
 //! observed once a candidate counts it.
 
-use std::collections::BTreeMap;
-
 use super::NodeStep;
 use crate::node_map::NodeMap;
 use crate::raft::types::{Term, Trace};
 use crate::replica::NodeId;
+use crate::vec_map::VecMap;
 
 pub(super) const NAME: (&str, &str) = ("R-I7", "terms and votes");
 
@@ -21,9 +20,9 @@ pub(super) struct Votes {
     terms: NodeMap<Term>,
     /// Every vote that a node cast in this incarnation or before: a later one in the same term replaces it only
     /// if it was lost with a crash.
-    cast: BTreeMap<(NodeId, Term), NodeId>,
-    counted: BTreeMap<(NodeId, Term), NodeId>,
-    incarnation: BTreeMap<(NodeId, Term), NodeId>,
+    cast: VecMap<(NodeId, Term), NodeId>,
+    counted: VecMap<(NodeId, Term), NodeId>,
+    incarnation: VecMap<(NodeId, Term), NodeId>,
 }
 
 impl Votes {

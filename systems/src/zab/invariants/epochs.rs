@@ -5,11 +5,10 @@
 //!   transaction; and a server's acceptance of an epoch counts for only one leader.
 //! - Z-I7: a node that acknowledged NEWLEADER has durably stored the epoch and its history.
 
-use std::collections::BTreeMap;
-
 use super::NodeStep;
 use crate::invariants::InvariantViolation;
 use crate::replica::NodeId;
+use crate::vec_map::VecMap;
 use crate::zab::types::{Epoch, Epochs, Trace, Zxid};
 
 pub(super) const NAME: (&str, &str) = ("Z-I6", "epochs");
@@ -54,10 +53,10 @@ pub(super) fn check(step: &NodeStep<'_>) -> Result<(), String> {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct EpochLeaders {
-    established: BTreeMap<Epoch, NodeId>,
-    counted: BTreeMap<(Epoch, NodeId), NodeId>,
+    established: VecMap<Epoch, NodeId>,
+    counted: VecMap<(Epoch, NodeId), NodeId>,
     /// The zxid and hash of the last transaction in each leader's initial history.
-    initial: BTreeMap<(Epoch, NodeId), (Zxid, Option<u64>)>,
+    initial: VecMap<(Epoch, NodeId), (Zxid, Option<u64>)>,
 }
 
 impl EpochLeaders {

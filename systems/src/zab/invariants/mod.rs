@@ -7,13 +7,14 @@
 //! incarnation. A state restored from a fuzzy snapshot is compared once enough of the log has been replayed to make it
 //! consistent. [`TraceChecker`] checks the invariants that need only traces, so it also works for real processes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use super::types::{Epochs, Trace};
 use super::{Zab, Zxid};
 use crate::invariants::{self, InvariantViolation};
 use crate::node_map::NodeMap;
 use crate::replica::{Lsn, NodeId};
+use crate::vec_map::VecMap;
 
 mod committed_log;
 mod durable;
@@ -138,7 +139,7 @@ impl invariants::Invariants<Zab> for Invariants {
         self.views.remove(node);
     }
 
-    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Zab>) -> Result<(), InvariantViolation> {
+    fn check_all(&mut self, nodes: &VecMap<NodeId, &Zab>) -> Result<(), InvariantViolation> {
         for (node, zab) in nodes {
             self.oracle
                 .check_everything(zab)

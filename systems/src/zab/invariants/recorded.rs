@@ -1,13 +1,12 @@
 //! The invariants that need only traces, for runs whose node state cannot be inspected. Each node's traces must be in
 //! order; the interleaving of nodes does not matter.
 
-use std::collections::BTreeMap;
-
 use rustc_hash::FxHashMap;
 
 use super::{committed_log, epochs, sessions, states};
 use crate::invariants::{CheckTrace, InvariantViolation};
 use crate::replica::NodeId;
+use crate::vec_map::VecMap;
 use crate::zab::types::{Epochs, Trace, Zxid};
 
 /// Checks the invariants that need only traces.
@@ -19,7 +18,7 @@ pub struct TraceChecker {
     proposed: committed_log::CommittedLog,
     applied: FxHashMap<Zxid, u64>,
     /// Each node's epochs. They are reset on recovery, because a crash may lose unsynced writes.
-    known: BTreeMap<NodeId, Epochs>,
+    known: VecMap<NodeId, Epochs>,
 }
 
 impl CheckTrace<Trace> for TraceChecker {

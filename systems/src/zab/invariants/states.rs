@@ -1,12 +1,11 @@
 //! Z-I10: a node's state equals the replay of its snapshot and log. It applies every committed transaction in order,
 //! and nodes that have applied the same transactions have the same state, including sessions.
 
-use std::collections::BTreeMap;
-
 use rustc_hash::FxHashMap;
 
 use super::committed_log::CommittedLog;
 use crate::replica::NodeId;
+use crate::vec_map::VecMap;
 use crate::zab::types::{Trace, Zxid};
 
 pub(super) const NAME: (&str, &str) = ("Z-I10", "state is replay");
@@ -14,7 +13,7 @@ pub(super) const NAME: (&str, &str) = ("Z-I10", "state is replay");
 #[derive(Clone, Debug, Default)]
 pub(super) struct States {
     hashes: FxHashMap<Zxid, u64>,
-    applied: BTreeMap<NodeId, Zxid>,
+    applied: VecMap<NodeId, Zxid>,
 }
 
 impl States {

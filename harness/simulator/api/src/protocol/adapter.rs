@@ -2,7 +2,6 @@
 //!
 //! With this adapter there is only one simulator, and mutants, snapshots and sessions stay out of the public API.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use perjury_simulator::run::USER_INVARIANT;
@@ -10,6 +9,7 @@ use perjury_simulator::{Invariants, Simulated};
 use perjury_systems::api::{Command, Reconfigure};
 use perjury_systems::invariants::InvariantViolation;
 use perjury_systems::replica::{ConfigError, MutantCounts};
+use perjury_systems::vec_map::VecMap;
 use perjury_systems::{Cluster, Durable, Event, Lsn, NodeId, Replica, Role, Status};
 
 use crate::operation::{MembershipChange, Operation, RequestId};
@@ -219,7 +219,7 @@ impl<P: Protocol> Invariants<Adapter<P>> for UserInvariants {
         Ok(())
     }
 
-    fn check_all(&mut self, nodes: &BTreeMap<NodeId, &Adapter<P>>) -> Result<(), InvariantViolation> {
+    fn check_all(&mut self, nodes: &VecMap<NodeId, &Adapter<P>>) -> Result<(), InvariantViolation> {
         let nodes: Vec<_> = nodes
             .iter()
             .filter_map(|(id, adapter)| Some((*id, adapter.node.as_ref()?)))
