@@ -228,16 +228,17 @@ impl FileFormat {
     ///
     /// # Errors
     /// Returns the first malformed line, or the line at which reading failed.
-    pub fn read(self, input: impl BufRead) -> Result<Parsed, FormatError> {
+    pub fn read(self, mut input: impl BufRead) -> Result<Parsed, FormatError> {
         reading::parse_events(
             self,
-            self.read_raw(input, &ReadOptions::default(), &mut ReadContext::default())?,
+            self.read_raw(&mut input, &ReadOptions::default(), &mut ReadContext::default())?,
         )
     }
 
+    /// Takes a trait object, so that the readers are compiled once and not for each type of input.
     fn read_raw(
         self,
-        mut input: impl BufRead,
+        mut input: &mut dyn BufRead,
         options: &ReadOptions,
         context: &mut ReadContext,
     ) -> Result<RawHistory, FormatError> {
@@ -245,9 +246,9 @@ impl FileFormat {
             let head = input::head_of(&mut input)?;
             let is_mapped = options.describes_layout()
                 || self != FileFormat::Jsonl && mapped::is_needed(&head, syntax, options);
-            let input = io::Read::chain(&head[..], input);
+            let mut input = io::Read::chain(&head[..], input);
             if is_mapped {
-                return mapped::read(input, self, options, context);
+                return mapped::read(&mut input, self, options, context);
             }
             return record::read_events(input, syntax, options, |_| Ok(()));
         }

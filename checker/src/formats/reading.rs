@@ -104,11 +104,11 @@ pub fn open_in_context(
 #[inline(never)]
 fn open_prepared(
     mut format: FileFormat,
-    input: Box<dyn BufRead + '_>,
+    mut input: Box<dyn BufRead + '_>,
     options: &ReadOptions,
     context: &mut ReadContext,
 ) -> Result<(Reading, Notes), FormatError> {
-    let mut raw = format.read_raw(input, options, context)?;
+    let mut raw = format.read_raw(&mut *input, options, context)?;
     context.parts.finish(&mut raw)?;
     raw.certain |= options.is_stored;
     if format == FileFormat::Json && raw.mapped.layout == Some(Layout::Operations) {

@@ -115,9 +115,9 @@ pub(super) fn read(
 ) -> Result<RawHistory, FormatError> {
     let head = input::head_of(&mut input)?;
     let are_events = Table::open(&head[..], options)?.layout == Layout::Events;
-    let input = Cursor::new(head).chain(input);
+    let mut input = Cursor::new(head).chain(input);
     if !are_events || options.describes_layout() {
-        return mapped::read(input, FileFormat::Csv, options, context);
+        return mapped::read(&mut input, FileFormat::Csv, options, context);
     }
     let (mut table, mut reader) = (Table::open(input, options)?, EventReader::new(options));
     let columns = Vec::from_iter(

@@ -63,7 +63,7 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
     let room = options.witnesses.saturating_sub(usize::from(!losses.is_empty()));
     let invalid: Vec<_> = others.take(room).collect();
     let mut losses = Vec::from_iter(losses.into_values());
-    losses.sort_by_key(|loss| (loss.witness.operations.len(), loss.write));
+    losses.sort_by_cached_key(|loss| (loss.witness.operations.len(), loss.write));
     let losses = losses
         .into_iter()
         .take(options.witnesses - invalid.len())
@@ -86,7 +86,7 @@ pub(crate) fn check_keys<'h, M: Model>(history: &'h History, model: &M, options:
         work(part, &explaining).explain(evidence.clone())
     });
     let mut witnesses = Vec::from_iter(witnesses.into_iter().flatten());
-    witnesses.sort_by_key(|(witness, _)| witness.operations.len());
+    witnesses.sort_by_cached_key(|(witness, _)| witness.operations.len());
     KeyResults {
         invalid: merged.invalid.keys().copied().collect(),
         undecided: merged.is_undecided(),
@@ -367,16 +367,16 @@ impl<M: Model> KeyTask<'_, M> {
     }
 
     /// The counterexample, and its diagnosis.
-    fn build_witness<S: Decide>(
+    fn build_witness(
         &self,
         operations: &[&Operation],
         ops: &[Op],
-        spec: &mut S,
+        spec: &mut dyn Decide,
         evidence: IllegalityEvidence,
     ) -> (Witness, Option<Diagnosis>) {
         let builder = WitnessBuilder::new(operations, ops, self.model);
         let sources = |kernel: &[usize]| builder.find_sources(kernel);
-        let kernel = witness::minimise_evidence(ops, spec, evidence, &self.options.budget, sources);
+        let kernel = witness::minimise_evidence(ops, spec, evidence, &self.options.budget, &sources);
         // An excerpt lacks the failed write that distinguishes a dirty read from a phantom value.
         let operations = if kernel.ops.len() == 1 {
             &self.part.operations

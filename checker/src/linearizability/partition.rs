@@ -1,6 +1,5 @@
 //! Splits a history by key, and checks the keys in parallel.
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -52,18 +51,30 @@ pub(crate) fn map_in_parallel<T: Send>(
     if threads <= 1 || count <= 1 {
         return (0..count).map(work).collect();
     }
+    let results: Vec<Mutex<Option<T>>> = (0..count).map(|_| Mutex::new(None)).collect();
+    run_in_parallel(threads, count, &|index| {
+        let result = work(index);
+        if let Ok(mut slot) = results[index].lock() {
+            *slot = Some(result);
+        }
+    });
+    let mut done = Vec::with_capacity(count);
+    for slot in results {
+        done.extend(slot.into_inner().unwrap_or_default());
+    }
+    done
+}
+
+/// Not generic, so that the code that starts threads is compiled once and not for each model.
+fn run_in_parallel(threads: usize, count: usize, work: &(dyn Fn(usize) + Sync)) {
     let turn = AtomicUsize::new(0);
-    let done = Mutex::new(BTreeMap::new());
     let take_turns = || {
         loop {
             let index = turn.fetch_add(1, Ordering::Relaxed);
             if index >= count {
                 return;
             }
-            let result = work(index);
-            if let Ok(mut done) = done.lock() {
-                done.insert(index, result);
-            }
+            work(index);
         }
     };
     std::thread::scope(|scope| {
@@ -73,5 +84,4 @@ pub(crate) fn map_in_parallel<T: Send>(
         }
         take_turns();
     });
-    done.into_inner().unwrap_or_default().into_values().collect()
 }

@@ -212,7 +212,7 @@ fn order_sessions(reader: &mut OperationReader, scales: &Scales, context: &mut R
 /// # Errors
 /// The first record that is malformed or lacks a role, or a mapping that does not apply.
 pub(super) fn read(
-    mut input: impl BufRead,
+    input: &mut dyn BufRead,
     format: FileFormat,
     options: &ReadOptions,
     context: &mut ReadContext,

@@ -174,7 +174,7 @@ impl<'t> Source<'t> {
     pub fn for_each(
         &self,
         paths: &mut Paths,
-        take: &mut impl FnMut(&Paths, &[Cell], u64) -> Result<(), FormatError>,
+        take: &mut RecordHandler<'_>,
     ) -> Result<Option<u64>, FormatError> {
         let file = match self.parts.count() > 0 && paths.options.role_of(parts::FILE).is_some() {
             true => paths
@@ -231,6 +231,9 @@ impl<'t> Source<'t> {
         Ok(torn)
     }
 }
+
+/// Receives a record's cells and its line.
+type RecordHandler<'h> = dyn FnMut(&Paths, &[Cell], u64) -> Result<(), FormatError> + 'h;
 
 /// Whether a path is the one that a pattern names, or only leads to it; `None` if it does neither.
 fn follows(pattern: &str, path: &str) -> Option<bool> {

@@ -40,12 +40,12 @@ pub(crate) struct Kernel {
 
 /// Reduces evidence to a minimal kernel. `sources` returns the writers of a kernel's values. They are shown anyway, so
 /// kernels that use them are preferred. At the deadline, returns the smallest illegal set found so far.
-pub(crate) fn minimise_evidence<S: Decide>(
+pub(crate) fn minimise_evidence(
     ops: &[Op],
-    spec: &mut S,
+    spec: &mut dyn Decide,
     evidence: IllegalityEvidence,
     budget: &Budget,
-    sources: impl Fn(&[usize]) -> Vec<usize>,
+    sources: &dyn Fn(&[usize]) -> Vec<usize>,
 ) -> Kernel {
     let mut minimiser = Minimiser {
         ops,
@@ -102,15 +102,15 @@ pub(crate) fn minimise_evidence<S: Decide>(
 const MAX_ROUNDS: usize = 16;
 const MOST_WITH_SOURCES: usize = 40;
 
-struct Minimiser<'a, S: Decide> {
+struct Minimiser<'a> {
     ops: &'a [Op],
-    spec: &'a mut S,
+    spec: &'a mut dyn Decide,
     budget: &'a Budget,
     states: u64,
     gave_up: bool,
 }
 
-impl<S: Decide> Minimiser<'_, S> {
+impl Minimiser<'_> {
     /// The shortest prefix of the history that is illegal, and evidence from it. For a long key, any illegal prefix will do.
     fn earliest_illegal_prefix(&mut self, evidence: IllegalityEvidence) -> (Vec<Op>, Vec<usize>) {
         let IllegalityEvidence {
