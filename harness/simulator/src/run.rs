@@ -495,7 +495,7 @@ pub fn run_watched<R: Simulated>(
                 }
             }
             // List stopped nodes first: they are the likely cause of the others' unavailability.
-            nodes.sort_by_key(|(node, _)| world.is_up(*node));
+            nodes.sort_by_cached_key(|(node, _)| world.is_up(*node));
         }
     }
     let mut checked = Checked::default();

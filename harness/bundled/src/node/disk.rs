@@ -60,7 +60,7 @@ impl DiskHandle {
         store: LogWriter,
         disk_condition: DiskCondition,
         rng: ChaCha8Rng,
-        notify: impl Fn(DiskEvent) + Send + 'static,
+        notify: Box<dyn Fn(DiskEvent) + Send>,
     ) -> io::Result<Self> {
         let (jobs, inbox) = mpsc::channel();
         thread::Builder::new()
@@ -129,7 +129,7 @@ impl DiskHandle {
     }
 }
 
-fn run_disk_thread(mut disk: FaultyDisk, inbox: &mpsc::Receiver<DiskJob>, notify: &impl Fn(DiskEvent)) {
+fn run_disk_thread(mut disk: FaultyDisk, inbox: &mpsc::Receiver<DiskJob>, notify: &dyn Fn(DiskEvent)) {
     while let Ok(job) = inbox.recv() {
         match job {
             DiskJob::Write(operations) => {
@@ -166,7 +166,7 @@ impl FaultyDisk {
         }
     }
 
-    fn carry_out(&mut self, operations: Vec<DiskOperation>, notify: &impl Fn(DiskEvent)) -> io::Result<()> {
+    fn carry_out(&mut self, operations: Vec<DiskOperation>, notify: &dyn Fn(DiskEvent)) -> io::Result<()> {
         let count = operations.len();
         for (index, operation) in operations.into_iter().enumerate() {
             match operation {

@@ -1,6 +1,5 @@
 //! The protocol loop: takes input from the mailbox, runs one turn of the driver, and executes its effects.
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -8,6 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use perjury_systems::api::{Failure, Request, Response};
 use perjury_systems::driver::{Clocks, Driver};
 use perjury_systems::replica::{Event, NodeId, Output, Replica, RequestId, Status};
+use perjury_systems::vec_map::VecMap;
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 use tokio::net::TcpListener;
@@ -95,9 +95,9 @@ async fn serve<R: Replica>(
         opened.store,
         config.disk,
         random_stream(&config, "disk"),
-        move |event| {
+        Box::new(move |event| {
             let _ = disk_events.send(ProtocolInput::Disk(event));
-        },
+        }),
     )
     .map_err(cannot("cannot start the disk thread"))?;
 
@@ -124,10 +124,10 @@ async fn serve<R: Replica>(
         }),
     ));
     let on_command = mailbox.clone();
-    std::thread::Builder::new()
-        .name("control".into())
-        .spawn(move || listen_to_control(&|command| drop(on_command.send(ProtocolInput::Command(command)))))
-        .map_err(cannot("cannot start the control thread"))?;
+    start_control_thread(Box::new(move |command| {
+        drop(on_command.send(ProtocolInput::Command(command)))
+    }))
+    .map_err(cannot("cannot start the control thread"))?;
 
     let trace = config
         .trace
@@ -181,6 +181,11 @@ fn machine_wall() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
+fn start_control_thread(on_command: Box<dyn Fn(NodeCommand) + Send>) -> std::io::Result<()> {
+    let thread = std::thread::Builder::new().name("control".into());
+    thread.spawn(move || listen_to_control(&on_command)).map(drop)
+}
+
 /// Reads commands from stdin. Exits at end of input, which means that the control node is gone.
 fn listen_to_control(on_command: &dyn Fn(NodeCommand)) {
     for line in std::io::stdin().lines() {
@@ -217,7 +222,7 @@ struct ProtocolThread<R: Replica> {
     out: Vec<Output<R>>,
     peers: Peers,
     /// Empty unless the system needs FIFO channels.
-    channels: BTreeMap<NodeId, Channel<R::Message>>,
+    channels: VecMap<NodeId, Channel<R::Message>>,
     disk: DiskHandle,
     trace: Option<TraceFile>,
     waiting: FxHashMap<u64, (oneshot::Sender<Response>, Instant)>,

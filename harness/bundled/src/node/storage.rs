@@ -137,6 +137,31 @@ pub fn open<Record: DeserializeOwned>(
     directory: &Path,
     decoder: Decoder,
 ) -> Result<OpenedStorage<Record>, OpenError> {
+    let mut records = Vec::new();
+    let opened = open_encoded(directory, decoder, &mut |lsn, record| {
+        records.push((lsn, postcard::from_bytes(record)?));
+        Ok(())
+    })?;
+    let Durable { snapshot, end, .. } = opened.durable;
+    Ok(OpenedStorage {
+        durable: Durable {
+            snapshot,
+            records,
+            end,
+        },
+        store: opened.store,
+        torn_bytes: opened.torn_bytes,
+        ignored_damage: opened.ignored_damage,
+        torn: opened.torn.and_then(|record| postcard::from_bytes(&record).ok()),
+    })
+}
+
+/// The part of [`open`] that all protocols share. It passes the records to `decode` instead of returning them.
+fn open_encoded(
+    directory: &Path,
+    decoder: Decoder,
+    decode: &mut dyn FnMut(Lsn, &[u8]) -> postcard::Result<()>,
+) -> Result<OpenedStorage<Vec<u8>>, OpenError> {
     let io = |path: &Path| {
         let path = path.to_owned();
         move |error| OpenError::Io { path, error }
@@ -168,7 +193,6 @@ pub fn open<Record: DeserializeOwned>(
     };
     let newest = snapshot.as_ref().map_or(Lsn(0), |(lsn, _)| *lsn);
 
-    let mut records = Vec::new();
     let mut end = Lsn(0);
     let (mut torn_bytes, mut torn) = (0, None);
     let mut ignored_damage = false;
@@ -208,10 +232,8 @@ pub fn open<Record: DeserializeOwned>(
             }
             end = lsn;
             match payload.split_first() {
-                Some((&RECORD, record)) => match postcard::from_bytes(record) {
-                    Ok(record) => records.push((lsn, record)),
-                    Err(error) => return Err(corrupt(&path, format!("record {}: {error}", lsn.0))),
-                },
+                Some((&RECORD, record)) => decode(lsn, record)
+                    .map_err(|error| corrupt(&path, format!("record {}: {error}", lsn.0)))?,
                 Some((&SNAPSHOT_MARK, [])) if lsn <= newest => {}
                 Some((&SNAPSHOT_MARK, [])) => {
                     return Err(corrupt(
@@ -230,7 +252,7 @@ pub fn open<Record: DeserializeOwned>(
         if let SegmentEnd::Torn(offset) = how {
             torn_bytes = (bytes.len() - offset) as u64;
             if let Some([RECORD, record @ ..]) = decoder.salvage(&bytes[offset..], Lsn(end.0 + 1)) {
-                torn = postcard::from_bytes(record).ok();
+                torn = Some(record.to_vec());
             }
             let file = OpenOptions::new().write(true).open(&path).map_err(io(&path))?;
             file.set_len(offset as u64)
@@ -264,7 +286,7 @@ pub fn open<Record: DeserializeOwned>(
     Ok(OpenedStorage {
         durable: Durable {
             snapshot,
-            records,
+            records: Vec::new(),
             end: store.end,
         },
         store,

@@ -48,6 +48,8 @@ impl<R: Replica> Liar<R> {
     }
 
     /// Rewrites the messages among the outputs from index `from` on.
+    // Optimised crates share a generic function only if it is never inlined. This one contains a JSON reader for each protocol.
+    #[inline(never)]
     pub(crate) fn rewrite_outputs(&mut self, out: &mut Vec<Output<R>>, from: usize) {
         for output in out.split_off(from) {
             match output {
