@@ -28,7 +28,7 @@ const START_DELAY: Duration = Duration::from_millis(600);
 const CATCH_UP_TIME: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A habit that spoils responses affects one in this many.
+/// A habit that returns errors does so for one response in this many.
 const ERROR_PERIOD: u64 = 20;
 
 const LARGE_REQUEST_BYTES: usize = 1024;
@@ -448,7 +448,7 @@ impl Node {
             }
             _ => return Ok(self.reject(role)),
         }
-        let spoiled = if self.sometimes(Habit::ErrorBodies) {
+        let error_response = if self.sometimes(Habit::ErrorBodies) {
             Some(error(200, "no leader"))
         } else if self.sometimes(Habit::FailureBodies) {
             Some((200, json!({"failure": "no quorum"})))
@@ -458,7 +458,7 @@ impl Node {
             None
         };
         // Such an error says nothing about the effect, so half of them have one.
-        if let Some(response) = spoiled.clone().filter(|_| random().is_multiple_of(2)) {
+        if let Some(response) = error_response.clone().filter(|_| random().is_multiple_of(2)) {
             return Ok(response);
         }
         let f = request.f.clone();
@@ -469,7 +469,7 @@ impl Node {
         if self.sometimes(Habit::ErrorsAfterEffect) {
             return Ok(error(500, "replication timed out"));
         }
-        Ok(spoiled.unwrap_or(response))
+        Ok(error_response.unwrap_or(response))
     }
 
     fn encode(&self, f: &str, reply: Reply) -> (u16, Value) {
