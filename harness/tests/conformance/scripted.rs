@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::io::{self, BufReader, Write};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 
 use perjury_runtime::Instant;
 use perjury_verdict::Summary;
@@ -98,7 +97,6 @@ pub struct Scripted {
     /// The steps of `--plan`.
     pub plan: Vec<Value>,
     pub slowdown: u32,
-    pub interrupt_after: Option<Duration>,
     /// Runs before a node listens.
     pub on_start: Arc<dyn Fn(&Process) + Send + Sync>,
     pub respond: Arc<dyn Fn(&Call<'_>) -> Response + Send + Sync>,
@@ -122,7 +120,6 @@ impl Scripted {
             options: String::new(),
             plan: Vec::new(),
             slowdown: 1,
-            interrupt_after: None,
             on_start: Arc::new(|_| {}),
             respond: Arc::new(respond),
             program: Rc::new(|_, _| Ok(0)),
@@ -138,6 +135,12 @@ impl Scripted {
     pub fn edit(mut self, old: &str, new: &str) -> Self {
         assert!(self.file.contains(old), "the file lacks {old:?}");
         self.file = self.file.replace(old, new);
+        self
+    }
+
+    /// Adds lines to `[client]`, or tables.
+    pub fn with_lines(mut self, lines: &str) -> Self {
+        self.file += &format!("\n{lines}");
         self
     }
 
@@ -199,14 +202,13 @@ impl Scripted {
     }
 
     fn simulation(self, folder: &Folder) -> Simulation<'_> {
-        let (slowdown, interrupt_after, clusters) = (self.slowdown, self.interrupt_after, Mutex::default());
+        let (slowdown, clusters) = (self.slowdown, Mutex::default());
         let programs = Rc::new(move |words: &[String], stdio| match words {
             [role, name, listen, shared] if role == "as-node" => self.serve(&clusters, name, listen, shared),
             _ => (self.program)(words, stdio),
         });
         Simulation {
             slowdown,
-            interrupt_after,
             ..Simulation::new(folder.path(), programs)
         }
     }

@@ -86,12 +86,6 @@ impl Scripted {
         self.edit("[node]", &format!("[node]\n{lines}"))
     }
 
-    /// Adds lines to `[client]`, or tables.
-    pub(super) fn with_lines(mut self, lines: &str) -> Self {
-        self.file += &format!("\n{lines}");
-        self
-    }
-
     /// Replaces the keys of `[client]`.
     pub(super) fn with_client(mut self, lines: &str) -> Self {
         self.file.truncate(self.file.find("[client]").expect("a client"));

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::case::Bug::Invalid;
 use super::case::Run::Simulated;
 use super::case::{Case, Expected};
-use super::stores::{after_restart, as_queue, as_shop, count, restarted, sell, store, with_lines};
+use super::stores::{after_restart, as_queue, as_shop, count, restarted, sell, store};
 use crate::scripted::{Call, Response, Scripted};
 
 pub const CASES: &[Case] = &[
@@ -86,7 +86,10 @@ pub const CASES: &[Case] = &[
 fn with_objects(next_id: fn(&Call<'_>) -> u64) -> Scripted {
     let store = store(move |call| (call.f == "create").then(|| Some((200, next_id(call).into()))));
     let create = "create = { request = 'POST /create', keep.id = 'json' }";
-    with_lines(store.edit("{{ key }}", "{{ id }}"), create).options("--fresh-keys off --keys 4")
+    store
+        .edit("{{ key }}", "{{ id }}")
+        .with_lines(create)
+        .options("--fresh-keys off --keys 4")
 }
 
 /// A few writes have no effect, and get this body.

@@ -12,9 +12,7 @@ use serde_json::json;
 use super::observed::{self, Change};
 use crate::folder::RUNS;
 use crate::scripted::Scripted;
-
-/// In real time, so a busy machine must not reach it.
-const CHECK_LIMIT: Duration = Duration::from_secs(600);
+use crate::simulation::CHECK_LIMIT;
 
 pub struct Case {
     pub excuse: ExcuseKind,

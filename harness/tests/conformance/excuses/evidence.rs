@@ -12,7 +12,7 @@ use super::case::Run::Simulated;
 use super::case::{Case, Expected};
 use super::stores::{
     after_restart, as_queue, as_shop, count, error, hang, has, reads_a_value, restarted, sell, store,
-    with_lines, with_own_fault,
+    with_own_fault,
 };
 use crate::os;
 use crate::scripted::{Call, Response, Scripted};
@@ -200,8 +200,7 @@ fn with_login(respond: fn() -> Response) -> Scripted {
         "login" => Some(Some((200, json!({"token": "first"})))),
         _ => (call.node.is_restarted && call.message.authorization == "first").then(respond),
     });
-    with_lines(
-        store,
+    store.with_lines(
         "setup = 'POST /login'\nfrom_setup.token = 'json.token'\nheaders.Authorization = '{{ token }}'",
     )
 }
@@ -211,11 +210,9 @@ fn denies_first_key(call: &Call<'_>) -> Option<Response> {
 }
 
 fn as_set(store: Scripted) -> Scripted {
-    with_lines(
-        store,
-        "add = 'POST /add/{{ key }}/{{ value }}'\nmembers = ['GET /members/{{ key }}', 'json']",
-    )
-    .options("-w set")
+    store
+        .with_lines("add = 'POST /add/{{ key }}/{{ value }}'\nmembers = ['GET /members/{{ key }}', 'json']")
+        .options("-w set")
 }
 
 fn lists_slowly(call: &Call<'_>) -> Option<Response> {

@@ -64,27 +64,23 @@ pub fn after_restart(habit: impl Fn(&Call<'_>) -> Option<Response> + Send + Sync
     restarted(move |call| call.node.is_restarted.then(|| habit(call))?)
 }
 
-/// Adds lines to the end of the system file, which is in `[client]`.
-pub fn with_lines(mut store: Scripted, lines: &str) -> Scripted {
-    store.file += lines;
-    store
-}
-
 /// Defines the fault `own` with these lines, and injects it into n1.
 pub fn with_own_fault(store: Scripted, lines: &str) -> Scripted {
     let action = json!({"defined": {"name": "own", "stopped": lines.contains("stopped = true")}});
     let fault = json!({"kind": "external", "target": {"nodes": ["n1"]}, "action": action});
-    with_lines(store, &format!("[fault.own]\n{lines}")).fault(500, 1_000, fault)
+    store
+        .with_lines(&format!("[fault.own]\n{lines}"))
+        .fault(500, 1_000, fault)
 }
 
 pub fn as_queue(store: Scripted) -> Scripted {
     let lines =
         "enqueue = 'POST /enqueue/{{ key }}/{{ value }}'\ndequeue = ['POST /dequeue/{{ key }}', 'json']\n";
-    with_lines(store, lines).options("-w queue")
+    store.with_lines(lines).options("-w queue")
 }
 
 pub fn as_shop(store: Scripted) -> Scripted {
-    with_lines(store, SHOP).options("-w shop")
+    store.with_lines(SHOP).options("-w shop")
 }
 
 /// Serves the shop's operations. `before_sale` runs between the check of the stock and the sale.

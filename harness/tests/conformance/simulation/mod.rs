@@ -27,7 +27,7 @@ pub use machine::PROGRAM;
 use world::{Programs, World};
 
 /// In real time, so a busy machine must not reach it.
-const CHECK_LIMIT: Duration = Duration::from_secs(600);
+pub const CHECK_LIMIT: Duration = Duration::from_secs(600);
 
 /// A file in the test's folder that exists once the cluster is being waited for to recover.
 pub const RECOVERING: &str = "recovering";
