@@ -7,6 +7,7 @@ use std::time::Duration;
 use perjury_nemesis::ResolvedFault;
 use perjury_runner::{Action, Answer, Attempt, ClusterView, Input, Notice, Phase};
 use perjury_runtime::Instant;
+use perjury_runtime::mpsc::Sender;
 use perjury_workloads::Call;
 
 /// The most events handled in a row, so that busy nodes cannot starve timers, faults and Ctrl-C.
@@ -25,6 +26,12 @@ impl Interrupter {
     /// A handle that calls `interrupt`.
     pub fn new(interrupt: impl Fn() + Send + Sync + 'static) -> Self {
         Interrupter(Arc::new(interrupt))
+    }
+
+    /// A handle that sends an event to a cluster's queue.
+    pub fn from_sender<E: Send + 'static>(events: Sender<E>, event: fn() -> E) -> Self {
+        // Sending fails only if the run is over.
+        Interrupter(Arc::new(move || drop(events.send(event()))))
     }
 
     /// Makes the runner heal all faults and stop, so that the history so far is checked.

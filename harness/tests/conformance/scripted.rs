@@ -56,6 +56,14 @@ impl Process {
     pub fn data(&self) -> MutexGuard<'_, Data> {
         self.data.lock().expect("no panic")
     }
+
+    /// Increments a counter in the cluster's data, and returns it.
+    pub fn count(&self, name: &str) -> u64 {
+        let mut data = self.data();
+        let count = data.get(name).and_then(Value::as_u64).unwrap_or(0) + 1;
+        data.insert(name.to_owned(), count.into());
+        count
+    }
 }
 
 impl Call<'_> {
@@ -151,6 +159,42 @@ impl Scripted {
             .push(json!({"at_ms": from_ms, "id": id, "inject": fault}));
         self.plan.push(json!({"at_ms": until_ms, "id": id, "heal": true}));
         self
+    }
+
+    /// Replaces the keys of `[client]`.
+    pub fn with_client(mut self, lines: &str) -> Self {
+        self.file.truncate(self.file.find("[client]").expect("a client"));
+        self.with_lines(&format!("[client]\n{lines}"))
+    }
+
+    /// Uses a driver that has the data. It does not respond if the function returns null.
+    pub fn with_driver(
+        mut self,
+        operations: &'static [&str],
+        respond: impl FnMut(&Value) -> Value + Clone + 'static,
+    ) -> Self {
+        self.program = Rc::new(move |_, Stdio { mut input, write }| {
+            let mut respond = respond.clone();
+            input.next();
+            write(json!({"hello": 1, "ops": operations}).to_string());
+            for line in input {
+                let request: Value = serde_json::from_str(&line)?;
+                let mut response = respond(&request);
+                if !response.is_null() {
+                    response["id"] = request["id"].clone();
+                    write(response.to_string());
+                }
+            }
+            Ok(0)
+        });
+        self.with_client("driver = 'PROGRAM driver'")
+    }
+
+    /// Plans `[fault.own]` at a node.
+    pub fn own_fault(self, node: &str, is_stopped: bool, until_ms: u64) -> Self {
+        let action = json!({"defined": {"name": "own", "stopped": is_stopped}});
+        let fault = json!({"kind": "external", "target": {"nodes": [node]}, "action": action});
+        self.fault(500, until_ms, fault)
     }
 
     /// Kills these nodes for half a second.

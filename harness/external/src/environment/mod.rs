@@ -420,9 +420,7 @@ impl ExternalCluster {
 
     /// A handle that interrupts the run.
     pub fn interrupter(&self) -> Interrupter {
-        let events = self.event_sender.clone();
-        // Sending fails only if the run is over.
-        Interrupter::new(move || drop(events.send(LoopEvent::Interrupted)))
+        Interrupter::from_sender(self.event_sender.clone(), || LoopEvent::Interrupted)
     }
 
     /// Where the nodes' ports are, as clients reach them.

@@ -6,12 +6,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::rc::Rc;
-use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
 
 use perjury_checker::Finding;
 use perjury_nemesis::{Link, Node, ResolvedFault, stream};
 use perjury_runner::{Action, Answer, Attempt, ClusterView, Input, Notice, Phase};
+use perjury_runtime::mpsc::{self, Receiver, Sender};
 use serde_json::Value as Json;
 
 use super::dialect::{Dialect, MALFORMED};
@@ -157,9 +157,7 @@ impl MaelstromCluster {
 
     /// A handle that interrupts the run.
     pub fn interrupter(&self) -> Interrupter {
-        let events = self.event_sender.clone();
-        // Sending fails only if the run is over.
-        Interrupter::new(move || drop(events.send(LoopEvent::Interrupted)))
+        Interrupter::from_sender(self.event_sender.clone(), || LoopEvent::Interrupted)
     }
 
     /// Starts a node and sends it `init`.

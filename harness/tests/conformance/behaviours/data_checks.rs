@@ -48,7 +48,7 @@ fn checked(key: &str, check: fn(Check<'_>) -> (u8, String)) -> Scripted {
         .with_node(&format!("start_timeout = '3s'\n{key}"))
         .with_lines("[fault.own]\nstopped = true\ndo = 'PROGRAM mark'")
         .with_command(command)
-        .own_fault("n2", true)
+        .own_fault("n2", true, 700)
 }
 
 /// Prints the first text if the condition holds.
@@ -125,7 +125,7 @@ fn a_crashed_node_recovers_first() {
             ["check", node] => (u8::from(*node == "n2" && is_torn.is_set()), String::new()),
             _ => (u8::from(trigger.set(true)), String::new()),
         })
-        .own_fault("n2", false)
+        .own_fault("n2", false, 700)
         .options("-t 1500ms --restart-crashed")
         .gets(1, &["crash", "valid integrity"]);
 }

@@ -70,7 +70,7 @@ fn a_crash_does_not_excuse_a_panic_at_the_restart() {
                     exit(1)
                 });
             })
-            .own_fault("n1", false)
+            .own_fault("n1", false, 700)
             .options("--nodes 1")
     };
     store("recovered").gets(0, &[]);

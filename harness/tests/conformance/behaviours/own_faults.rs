@@ -54,7 +54,7 @@ fn a_fault_that_was_half_undone_is_no_violation() {
         .with_node("ready = 'PROGRAM ready {{ name }}'")
         .with_lines("[fault.own]\ndo = '''\nPROGRAM break\nPROGRAM false'''\nundo = '''\nPROGRAM false\nPROGRAM repair'''")
         .with_command(command)
-        .own_fault("n2", false)
+        .own_fault("n2", false, 700)
         .gets(2, &["fault-not-undone"]);
 }
 
@@ -75,7 +75,7 @@ fn ended_by_fault(table: &str, last_words: &str, on_start: fn(&Process)) -> Scri
                 });
             }
         })
-        .own_fault("n2", false)
+        .own_fault("n2", false, 700)
 }
 
 fn an_exit_is_a_crash_unless_the_fault_allows_it() {

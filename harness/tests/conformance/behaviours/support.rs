@@ -10,7 +10,6 @@ use regex::Regex;
 use serde_json::{Value, json};
 
 use crate::folder::RUNS;
-use crate::os::Stdio;
 use crate::scripted::{Call, Finished, Process, Scripted};
 use crate::simulation::recheck;
 
@@ -21,7 +20,7 @@ pub fn correct() -> Scripted {
     Scripted::new(|call| call.execute()).options("--fresh-keys off")
 }
 
-/// One node, and a driver that has the data. It does not respond if the function returns null.
+/// One node, and a [driver](Scripted::with_driver).
 pub fn driver(
     operations: &'static [&str],
     respond: impl FnMut(&Value) -> Value + Clone + 'static,
@@ -40,13 +39,9 @@ pub fn sleep(ms: u64) {
     thread::sleep(Duration::from_millis(ms));
 }
 
-/// Counts an event in the cluster's data, and returns its number, from 1.
+/// Counts an event of the whole cluster, apart from the keys.
 pub fn count(node: &Process, event: &str) -> u64 {
-    let mut data = node.data();
-    let counter = data.entry(format!("#{event}")).or_default();
-    let number = counter.as_u64().unwrap_or(0) + 1;
-    *counter = number.into();
-    number
+    node.count(&format!("#{event}"))
 }
 
 /// The first argument of a request.
@@ -86,12 +81,6 @@ impl Scripted {
         self.edit("[node]", &format!("[node]\n{lines}"))
     }
 
-    /// Replaces the keys of `[client]`.
-    pub(super) fn with_client(mut self, lines: &str) -> Self {
-        self.file.truncate(self.file.find("[client]").expect("a client"));
-        self.with_lines(&format!("[client]\n{lines}"))
-    }
-
     pub(super) fn with_start(mut self, run: impl Fn(&Process) + Send + Sync + 'static) -> Self {
         self.on_start = Arc::new(run);
         self
@@ -105,36 +94,6 @@ impl Scripted {
             Ok(code)
         });
         self
-    }
-
-    /// See [`driver`].
-    pub(super) fn with_driver(
-        mut self,
-        operations: &'static [&str],
-        respond: impl FnMut(&Value) -> Value + Clone + 'static,
-    ) -> Self {
-        self.program = Rc::new(move |_, Stdio { mut input, write }| {
-            let mut respond = respond.clone();
-            input.next();
-            write(json!({"hello": 1, "ops": operations}).to_string());
-            for line in input {
-                let request: Value = serde_json::from_str(&line)?;
-                let mut response = respond(&request);
-                if !response.is_null() {
-                    response["id"] = request["id"].clone();
-                    write(response.to_string());
-                }
-            }
-            Ok(0)
-        });
-        self.with_client("driver = 'PROGRAM driver'")
-    }
-
-    /// Plans `[fault.own]` at a node.
-    pub(super) fn own_fault(self, node: &str, is_stopped: bool) -> Self {
-        let action = json!({"defined": {"name": "own", "stopped": is_stopped}});
-        let fault = json!({"kind": "external", "target": {"nodes": [node]}, "action": action});
-        self.fault(500, 700, fault)
     }
 
     /// Expects an exit code, also from the stored run, and a [kind](kinds) for each of these regular expressions.

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::case::Bug::Invalid;
 use super::case::Run::Simulated;
 use super::case::{Case, Expected};
-use super::stores::{after_restart, as_queue, as_shop, count, restarted, sell, store};
+use super::stores::{after_restart, as_queue, as_shop, restarted, sell, store};
 use crate::scripted::{Call, Response, Scripted};
 
 pub const CASES: &[Case] = &[
@@ -34,7 +34,7 @@ pub const CASES: &[Case] = &[
         result: Expected::Unresolved,
         bugs: &[Invalid(
             Simulated("later_objects_get_the_same_id", || {
-                with_objects(|call| count(call, "objects").min(3))
+                with_objects(|call| call.node.count("objects").min(3))
             }),
             "linearizability",
         )],
@@ -95,7 +95,7 @@ fn with_objects(next_id: fn(&Call<'_>) -> u64) -> Scripted {
 /// A few writes have no effect, and get this body.
 fn drops_some_writes(body: fn() -> Value) -> Scripted {
     restarted(move |call| match call.f {
-        "write" if call.node.is_restarted && count(call, "writes").is_multiple_of(5) => {
+        "write" if call.node.is_restarted && call.node.count("writes").is_multiple_of(5) => {
             Some(Some((200, body())))
         }
         "write" => Some(call.execute().map(|_| (200, json!({"accepted": true})))),
@@ -117,7 +117,7 @@ fn in_slot(call: &Call<'_>) -> Response {
 /// This dequeue of the first queue returns a message that the run has not sent.
 fn delivers_unsent_message(position: u64) -> Scripted {
     let store = store(move |call| {
-        let is_due = call.f == "dequeue" && call.key == "k0" && count(call, "dequeues") == position;
+        let is_due = call.f == "dequeue" && call.key == "k0" && call.node.count("dequeues") == position;
         is_due.then(|| Some((200, 9_999.into())))
     });
     as_queue(store).options("--keys 1")

@@ -3,16 +3,14 @@
 use std::time::Duration;
 
 use libtest_mimic::{Failed, Trial};
-use perjury_engine::checks;
-use perjury_external::ExternalSystem;
-use perjury_results::{RunFolder, read_history};
-use perjury_verdict::{ExcuseKind, Observations, Summary, VerdictRecord, decide, exit};
+use perjury_results::RunFolder;
+use perjury_verdict::{ExcuseKind, Observations, VerdictRecord, exit};
 use serde_json::json;
 
 use super::observed::{self, Change};
 use crate::folder::RUNS;
 use crate::scripted::Scripted;
-use crate::simulation::CHECK_LIMIT;
+use crate::simulation::{Decide, check_stored};
 
 pub struct Case {
     pub excuse: ExcuseKind,
@@ -46,9 +44,6 @@ pub enum Run {
     /// Changes to the observations of a healthy run.
     Observed(&'static str, &'static [Change]),
 }
-
-/// Decides on a run's history with these observations.
-type Decide = Box<dyn Fn(&Observations) -> Summary>;
 
 struct Recorded {
     observations: Observations,
@@ -103,15 +98,7 @@ fn simulate(store: Scripted) -> Result<Recorded, Failed> {
     let finished = store.run()?;
     let summary = finished.summary.ok_or(&finished.output)?;
     let folder = RunFolder::at(finished.folder.path().join(RUNS).join("latest"));
-    let observations = folder.observations()?.ok_or("no observations")?;
-    let checked = checks::check_run(
-        &ExternalSystem::default(),
-        &folder.read_test()?,
-        &read_history(&folder.history())?.history,
-        &observations.responses,
-        &checks::options_within(CHECK_LIMIT),
-    )?;
-    let decide: Decide = Box::new(move |run| decide(run, checked.clone()));
+    let (observations, decide) = check_stored(&folder)?;
     let again = decide(&observations);
     assert_eq!(
         (again.outcome, again.excused.len()),

@@ -11,8 +11,7 @@ use super::case::Bug::{Invalid, NotValid};
 use super::case::Run::Simulated;
 use super::case::{Case, Expected};
 use super::stores::{
-    after_restart, as_queue, as_shop, count, error, hang, has, reads_a_value, restarted, sell, store,
-    with_own_fault,
+    after_restart, as_queue, as_shop, error, hang, has, reads_a_value, restarted, sell, store, with_own_fault,
 };
 use crate::os;
 use crate::scripted::{Call, Response, Scripted};
@@ -137,7 +136,7 @@ pub const CASES: &[Case] = &[
         excuse: ExcuseKind::LargeValues,
         correct: Simulated("they_fill_the_store", || {
             with_large_values(store(|call| {
-                (call.f == "write" && count(call, "writes") > 20).then(|| error(507, "full"))
+                (call.f == "write" && call.node.count("writes") > 20).then(|| error(507, "full"))
             }))
         }),
         result: Expected::Unknown,
@@ -180,7 +179,7 @@ pub const CASES: &[Case] = &[
     Case {
         excuse: ExcuseKind::PartlyRecovered,
         correct: Simulated("a_restarted_node_limits_its_rate", || {
-            rejects_writes_at_n2(|call| !count(call, "writes").is_multiple_of(4), 429)
+            rejects_writes_at_n2(|call| !call.node.count("writes").is_multiple_of(4), 429)
         }),
         result: Expected::Unresolved,
         bugs: &[Invalid(
@@ -243,7 +242,7 @@ fn needs_all_replicas(stays_down: bool) -> Scripted {
 /// After some sales, each further one gets this response.
 fn stops_selling(respond: fn() -> Response) -> Scripted {
     as_shop(Scripted::new(move |call| {
-        match call.f == "take" && count(call, "sales") > 40 {
+        match call.f == "take" && call.node.count("sales") > 40 {
             true => respond(),
             false => sell(call, 3, || {}),
         }

@@ -11,7 +11,7 @@ use super::case::Bug::{Invalid, NotValid};
 use super::case::Run::{Observed, Simulated};
 use super::case::{Case, Expected};
 use super::observed::{anomaly, crash, exit_incident};
-use super::stores::{after_restart, count, error, has, restarted, store, with_own_fault};
+use super::stores::{after_restart, error, has, restarted, store, with_own_fault};
 use crate::os;
 use crate::scripted::{Call, Scripted};
 use crate::simulation::world::world;
@@ -43,7 +43,7 @@ pub const CASES: &[Case] = &[
         result: Expected::Valid,
         bugs: &[Invalid(
             Simulated("every_tenth_new_key_is_lost", || {
-                drops_fresh_writes(|call| count(call, "writes").is_multiple_of(10))
+                drops_fresh_writes(|call| call.node.count("writes").is_multiple_of(10))
             }),
             "lost write",
         )],
@@ -158,7 +158,7 @@ fn service(end: fn() -> !) -> Scripted {
 fn exits_in_fault(name: &'static str) -> Scripted {
     let store = store(move |call| {
         if call.f == "failpoint" {
-            count(call, "armed");
+            call.node.count("armed");
         } else if call.node.name == name && call.node.data().remove("armed").is_some() {
             os::exit(1);
         }

@@ -1,6 +1,5 @@
 //! Failures that the test's own images, disks, driver or faults may have caused.
 
-use std::rc::Rc;
 use std::time::Duration;
 
 use perjury_runtime::Instant;
@@ -12,8 +11,7 @@ use super::case::Bug::{Invalid, NotValid};
 use super::case::Run::{Observed, Simulated};
 use super::case::{Case, Expected};
 use super::observed::{anomaly, conflict, crash, divergence, reads};
-use super::stores::{count, doubt, error, has, store, with_own_fault};
-use crate::os::Stdio;
+use super::stores::{doubt, error, has, store, with_own_fault};
 use crate::scripted::{Data, Scripted};
 
 pub const CASES: &[Case] = &[
@@ -88,11 +86,11 @@ pub const CASES: &[Case] = &[
     },
     Case {
         excuse: ExcuseKind::DriverSilent,
-        correct: Simulated("the_driver_hangs_for_one_node", || with_driver(|| None)),
+        correct: Simulated("the_driver_hangs_for_one_node", || with_driver(|| Value::Null)),
         result: Expected::Unknown,
         bugs: &[Invalid(
             Simulated("the_driver_reports_a_node_that_hangs", || {
-                with_driver(|| Some(json!({"info": "timeout", "responded": false})))
+                with_driver(|| json!({"info": "timeout", "responded": false}))
             }),
             "did not recover",
         )],
@@ -153,32 +151,19 @@ fn lost_quorum(run: &mut Observations) {
 }
 
 /// A driver that holds the data itself. From the middle of the test on, this is its report on each request to n2.
-fn with_driver(report: fn() -> Option<Value>) -> Scripted {
-    let mut store = store(|_| None);
-    let (nodes, _) = store.file.split_once("[client]").expect("the table");
-    store.file = format!("{nodes}[client]\ndriver = 'PROGRAM driver'\n");
-    store.program = Rc::new(move |_, Stdio { input, write }| {
-        let (began, mut data) = (Instant::now(), Data::new());
-        write(json!({"hello": 1, "ops": ["read", "write"]}).to_string());
-        for line in input.skip(1) {
-            let request: Value = serde_json::from_str(&line)?;
-            let value = data.entry(request["key"].to_string()).or_default();
-            let response = if request["node"] == "n2" && began.elapsed() > Duration::from_millis(1_500) {
-                report()
-            } else {
-                if request["f"] == "write" {
-                    *value = request["value"].clone();
-                }
-                Some(json!({"ok": true, "value": value}))
-            };
-            if let Some(mut response) = response {
-                response["id"] = request["id"].clone();
-                write(response.to_string());
-            }
+fn with_driver(report: fn() -> Value) -> Scripted {
+    let (mut began, mut data) = (None, Data::new());
+    store(|_| None).with_driver(&["read", "write"], move |request| {
+        let elapsed = began.get_or_insert_with(Instant::now).elapsed();
+        if request["node"] == "n2" && elapsed > Duration::from_millis(1_500) {
+            return report();
         }
-        Ok(0)
-    });
-    store
+        let value = data.entry(request["key"].to_string()).or_default();
+        if request["f"] == "write" {
+            *value = request["value"].clone();
+        }
+        json!({"ok": true, "value": value})
+    })
 }
 
 /// A fault takes n1 out of service after this delay.
@@ -187,7 +172,7 @@ fn drains(delay: Duration, resumes: bool) -> Scripted {
         match call.f {
             "drain" => {
                 sleep(delay);
-                count(call, "drained");
+                call.node.count("drained");
             }
             "resume" if resumes => drop(call.node.data().remove("drained")),
             "resume" => {}

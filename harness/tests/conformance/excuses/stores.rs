@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use perjury_runtime::thread::sleep;
 use perjury_verdict::{Doubt, DoubtKind, Observations};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::scripted::{Call, Response, Scripted};
 
@@ -30,14 +30,6 @@ pub fn error(status: u16, text: &str) -> Response {
 pub fn hang() -> Response {
     sleep(Duration::from_secs(600));
     None
-}
-
-/// Counts an event of the whole cluster, and returns how many there have been.
-pub fn count(call: &Call<'_>, event: &str) -> u64 {
-    let mut data = call.node.data();
-    let count = data.get(event).and_then(Value::as_u64).unwrap_or(0) + 1;
-    data.insert(event.to_owned(), count.into());
-    count
 }
 
 /// Whether a call's key, or another name in the shared data, has a value.
@@ -66,11 +58,11 @@ pub fn after_restart(habit: impl Fn(&Call<'_>) -> Option<Response> + Send + Sync
 
 /// Defines the fault `own` with these lines, and injects it into n1.
 pub fn with_own_fault(store: Scripted, lines: &str) -> Scripted {
-    let action = json!({"defined": {"name": "own", "stopped": lines.contains("stopped = true")}});
-    let fault = json!({"kind": "external", "target": {"nodes": ["n1"]}, "action": action});
-    store
-        .with_lines(&format!("[fault.own]\n{lines}"))
-        .fault(500, 1_000, fault)
+    store.with_lines(&format!("[fault.own]\n{lines}")).own_fault(
+        "n1",
+        lines.contains("stopped = true"),
+        1_000,
+    )
 }
 
 pub fn as_queue(store: Scripted) -> Scripted {
@@ -91,7 +83,7 @@ pub fn sell(call: &Call<'_>, stock: u64, before_sale: fn()) -> Response {
         "take" if left == 0 => error(409, "sold out"),
         "take" => {
             before_sale();
-            count(call, call.key);
+            call.node.count(call.key);
             Some((200, true.into()))
         }
         _ => Some((200, left.into())),

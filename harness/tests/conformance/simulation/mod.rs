@@ -11,6 +11,7 @@ mod scheduler;
 mod trial;
 pub mod world;
 
+use std::error::Error;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -18,9 +19,10 @@ use std::{fs, io};
 
 use perjury_engine::{Event, Events, RunOptions, StoredRun, checks};
 use perjury_external::ExternalSystem;
-use perjury_results::console;
+use perjury_results::{RunFolder, console, read_history};
 use perjury_runner::{Notice, Phase};
 use perjury_runtime::thread;
+use perjury_verdict::{Observations, Summary, decide};
 
 use crate::folder::{OUTPUT, RUNS};
 pub use machine::PROGRAM;
@@ -31,6 +33,9 @@ pub const CHECK_LIMIT: Duration = Duration::from_secs(600);
 
 /// A file in the test's folder that exists once the cluster is being waited for to recover.
 pub const RECOVERING: &str = "recovering";
+
+/// Decides on a run's history with these observations.
+pub type Decide = Box<dyn Fn(&Observations) -> Summary>;
 
 pub struct Simulation<'a> {
     /// It has the system file, and gets the output and the stored run.
@@ -107,17 +112,21 @@ impl<'a> Simulation<'a> {
     }
 }
 
-/// The exit code that follows from a run's stored observations and history, as in `perjury check`.
-pub fn recheck(run: &StoredRun) -> Option<i32> {
-    let (record, seen) = (run.folder.read_test().ok()?, run.folder.observations().ok()??);
-    let history = perjury_results::read_history(&run.folder.history()).ok()?.history;
-    let options = checks::options_within(CHECK_LIMIT);
+/// Checks a stored run again, as `perjury check` does. Returns its observations, and the verdict for any observations.
+pub fn check_stored(folder: &RunFolder) -> Result<(Observations, Decide), Box<dyn Error>> {
+    let observations = folder.observations()?.ok_or("no observations")?;
     let checked = checks::check_run(
         &ExternalSystem::default(),
-        &record,
-        &history,
-        &seen.responses,
-        &options,
-    );
-    Some(perjury_verdict::decide(&seen, checked.ok()?).exit_code.into())
+        &folder.read_test()?,
+        &read_history(&folder.history())?.history,
+        &observations.responses,
+        &checks::options_within(CHECK_LIMIT),
+    )?;
+    Ok((observations, Box::new(move |run| decide(run, checked.clone()))))
+}
+
+/// The exit code that follows from a run's stored observations and history.
+pub fn recheck(run: &StoredRun) -> Option<i32> {
+    let (observations, decide) = check_stored(&run.folder).ok()?;
+    Some(decide(&observations).exit_code.into())
 }
