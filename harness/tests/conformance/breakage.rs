@@ -1,8 +1,10 @@
-//! The ways in which a store stops serving for good: which requests, where, how, and from when.
+//! The ways in which a store stops serving, for good or for a while: which requests, where, how, and from when.
 
-use crate::case::Workload;
+use std::ops::Range;
+
+use crate::case::Case;
 use crate::random::{Random, Stream};
-use crate::request::Request;
+use crate::request::{Command, Request};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requests {
@@ -17,6 +19,12 @@ pub enum Symptom {
     ServerError,
     /// The same for nine requests of ten.
     MostlyErrors,
+    /// 503.
+    Unavailable,
+    /// 429.
+    Throttled,
+    /// `200 {"error": …}`.
+    ErrorBody,
     /// A definite failure.
     Rejection,
     Hang,
@@ -33,27 +41,39 @@ pub struct Breakage {
     pub needs_restart: bool,
 }
 
+/// A breakage that ends well within the recovery limit, and so is legal.
+#[derive(Clone, Debug)]
+pub struct Outage {
+    pub breakage: Breakage,
+    /// From the latest restart, or from the first operation.
+    pub span_ms: Range<u64>,
+    /// Whether the requests still take effect.
+    pub has_effect: bool,
+}
+
 impl Breakage {
-    pub fn generate(seed: u64, workload: Workload) -> Self {
+    fn choose(random: &mut Random, case: &Case) -> Self {
         use {Requests::*, Symptom::*};
-        let mut random = Random::new(seed, Stream::Breakage);
-        let function = Function(random.pick(workload.definition().1));
-        let mut breakage = Breakage {
+        let function = Function(random.pick(case.workload.definition().1));
+        #[rustfmt::skip]
+        let symptoms = [
+            ServerError, ServerError, ServerError, MostlyErrors, Unavailable, Throttled, ErrorBody, Rejection, Rejection,
+            Hang, ClosedConnection,
+        ];
+        Breakage {
             requests: random.pick(&[All, Reads, Updates, function, function, function]),
             is_everywhere: random.percent(60),
-            symptom: random.pick(&[
-                ServerError,
-                ServerError,
-                MostlyErrors,
-                Rejection,
-                Hang,
-                ClosedConnection,
-            ]),
+            symptom: random.pick(&symptoms),
             needs_restart: random.percent(60),
-        };
-        if breakage.symptom == MostlyErrors && !workload.can_repeat_requests() {
+        }
+    }
+
+    /// One that lasts.
+    pub fn generate(case: &Case) -> Self {
+        let mut breakage = Self::choose(&mut Random::new(case.seed, Stream::Breakage), case);
+        if breakage.symptom == Symptom::MostlyErrors && !case.workload.can_repeat_requests() {
             // One success shows that such a request is served again.
-            breakage.symptom = ServerError;
+            breakage.symptom = Symptom::ServerError;
         }
         breakage
     }
@@ -63,14 +83,43 @@ impl Breakage {
         self.is_everywhere && self.requests == Requests::All && self.symptom == Symptom::ServerError
     }
 
-    pub fn affects(&self, request: &Request) -> bool {
+    /// Whether it affects a command, once it has begun.
+    pub fn affects(&self, command: &Command, case: &Case) -> bool {
+        (self.is_everywhere || command.node == case.target)
+            && (self.symptom != Symptom::MostlyErrors || !command.random.is_multiple_of(10))
+            && self.requests.include(&command.request)
+    }
+}
+
+impl Requests {
+    fn include(self, request: &Request) -> bool {
         let step = request.argument["f"].as_str();
         let is_read = step.map_or(request.is_read(), |f| matches!(f, "get" | "scan"));
-        match self.requests {
-            Requests::All => true,
-            Requests::Reads => is_read && !request.is_probe(),
-            Requests::Updates => !is_read,
-            Requests::Function(f) => request.f == f && !request.is_probe(),
+        match self {
+            Self::All => true,
+            Self::Reads => is_read && !request.is_probe(),
+            Self::Updates => !is_read,
+            Self::Function(f) => request.f == f && !request.is_probe(),
         }
+    }
+}
+
+impl Outage {
+    pub fn generate(case: &Case) -> Option<Self> {
+        let random = &mut Random::new(case.seed, Stream::Outage);
+        let mut breakage = Breakage::choose(random, case);
+        breakage.needs_restart &= case.restarts();
+        // The steps after the main phase are short, so an outage has to begin before them.
+        let (anytime, at_the_end) = (random.below(case.time_limit_ms), case.time_limit_ms - 250);
+        let from_ms = match breakage.needs_restart {
+            true => 0,
+            false => random.pick(&[0, anytime, anytime, at_the_end]),
+        };
+        let outage = Outage {
+            breakage,
+            span_ms: from_ms..from_ms + random.pick(&[400, 1_200, 2_000]),
+            has_effect: breakage.symptom != Symptom::Rejection && random.percent(40),
+        };
+        (random.percent(30) && !case.misses_messages()).then_some(outage)
     }
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::breakage::Breakage;
+use crate::breakage::{Breakage, Outage};
 use crate::dialect::{self, Dialect};
-use crate::habit::{BROKEN_TOOLS, FOLLOWER_HABITS, HABITS, Habit, LAG_HABITS};
+use crate::files::NODES;
+use crate::habit::{BROKEN_TOOLS, CLUSTER_HABITS, FOLLOWER_HABITS, HABITS, Habit, LAG_HABITS};
 use crate::known::{self, Known};
 use crate::load::{self, Load};
 use crate::random::{Random, Stream};
@@ -139,7 +140,10 @@ pub struct Case {
     pub bug_onset_ms: u64,
     /// The bug affects only the requests that this option causes.
     pub bug_needs: Option<Load>,
+    /// The bug affects only the requests to the target.
+    pub is_bug_local: bool,
     pub load: BTreeSet<Load>,
+    pub outage: Option<Outage>,
     pub fault: Fault,
     /// The node that the fault hits, from 1.
     pub target: usize,
@@ -256,7 +260,10 @@ impl Bug {
             Self::CannotRestart => &[Failpoint, Failpoint, Kill],
             // A kill could hide the crash.
             Self::Crash => &[None],
-            _ if self.needs_restart() => &[Kill],
+            Self::LostOnRestart | Self::NoWritesAfterRestart | Self::ForgetsRequestIds => {
+                &[Kill, Kill, KillAll]
+            }
+            _ if self.breaks_one_node() || self.is_silent() => &[Kill],
             _ => &[
                 None,
                 None,
@@ -270,12 +277,15 @@ impl Bug {
         }
     }
 
-    fn needs_restart(self) -> bool {
-        matches!(
-            self,
-            Self::LostOnRestart | Self::NoWritesAfterRestart | Self::ForgetsRequestIds
-        ) || self.breaks_one_node()
-            || self.is_silent()
+    /// Whether its witnesses are anomalies, which need no deadline.
+    fn causes_anomalies(self) -> bool {
+        use Bug::*;
+        #[rustfmt::skip]
+        let bugs = [
+            StaleRead, LostWrite, LostOnRestart, NoReplication, PhantomValue, FailedWriteApplied, CasIgnoresPrecondition,
+            Duplicate, TwoLockHolders, IgnoresRequestIds, DeposedLeaderReads,
+        ];
+        bugs.contains(&self)
     }
 
     pub fn is_silent(self) -> bool {
@@ -339,10 +349,13 @@ impl Case {
             workload,
             habits: BTreeSet::new(),
             bug,
-            bug_period: random.pick(&[3, 6, 15]),
+            // An excuse that is too wide hides a single anomaly more easily than many.
+            bug_period: random.pick(&[3, 6, 15, 40]),
             bug_onset_ms: random.pick(&[0, 0, 2_400]),
             bug_needs: None,
+            is_bug_local: false,
             load: BTreeSet::new(),
+            outage: None,
             fault,
             target: 1 + random.below(3) as usize,
             fault_at_ms,
@@ -399,12 +412,14 @@ impl Case {
         if case.bug.is_some_and(Bug::is_silent) {
             case.habits.insert(Habit::DataChecks);
         }
+        // Some stores have few habits, so that none hides another, and some have rare ones together.
+        let density = random.pick(&[1, 2, 2, 4]);
         for &(habit, percent) in HABITS {
-            if random.percent(percent) && case.allows(habit) {
+            if random.percent((percent * density / 2).min(80)) && case.allows(habit) {
                 case.habits.insert(habit);
             }
         }
-        if case.has(Habit::StorageRole) {
+        if case.has_any(&[Habit::StorageRole, Habit::SingleNode]) {
             case.target = 1;
         } else if case.has_leader() {
             // Without n1 no operation succeeds, and the fault is not covered.
@@ -415,6 +430,8 @@ impl Case {
                 case.load.insert(option);
             }
         }
+        case.is_bug_local = random.percent(20) && !case.has_leader() && !case.has(Habit::StorageRole);
+        case.outage = Outage::generate(&case);
         if may_be_reserved {
             load::with_bug_of_option(case)
         } else {
@@ -430,10 +447,15 @@ impl Case {
         let (is_http, is_legal) = (!self.uses_driver, self.bug.is_none());
         let reads_keys = is_http && is(&[Register, Cas, Delete, Append, Set, Counter, Rows]);
         let breaks_one_node = self.bug.is_some_and(Bug::breaks_one_node);
-        let restarts = matches!(self.fault, Fault::Kill | Fault::KillAll | Fault::Failpoint);
-        // Each indeterminate dequeue excuses a missing message, which would hide what such a case is about.
-        let misses_messages = is(&[Queue]) && (self.has(VeryLateRedelivery) || self.is(Bug::LostWrite));
+        let (restarts, misses_messages) = (self.restarts(), self.misses_messages());
         match habit {
+            SingleNode => {
+                !self.has_any(&[Elections, DataChecks])
+                    && !self.is(Bug::NoReplication)
+                    && self.fault != Fault::KillAll
+                    && self.ending != Ending::Hunt
+            }
+            _ if self.has(SingleNode) && CLUSTER_HABITS.contains(&habit) => false,
             ErrorBodies | FailureBodies | ErrorsAfterEffect | CutOffResponses if misses_messages => false,
             UndeclaredRejections => is_http && !misses_messages && !is(&[Rows, Table]),
             BareBodies | FailureBodies if self.has(UndeclaredRejections) => false,
@@ -484,7 +506,13 @@ impl Case {
             DriverHangs | DriverExits | DriverContradictsItself => {
                 self.uses_driver && !self.has_any(BROKEN_TOOLS) && !self.has(VeryLateRedelivery)
             }
-            NamesItsNode | ReportsTerm => is_http && !self.has(BareBodies),
+            NamesItsNode | ReportsTerm | ReportsVersion | ReportsDuration | FlagsNewKeys => {
+                is_http && !self.has(BareBodies)
+            }
+            CreatedIs201 => reads_keys,
+            DeleteOfNothingIs404 => is_http && is(&[Cas, Delete, Scan]),
+            NonAtomicScans => is(&[Scan]),
+            OverlappingFaults => self.has(DefaultTiming),
             Overloaded => true,
             CheckerCrashes => is(&[Rows]),
             ReportsLeader | ShortTerms => self.has(Elections),
@@ -524,8 +552,21 @@ impl Case {
     }
 
     pub fn breakage(&self) -> Option<Breakage> {
-        self.is(Bug::StopsServing)
-            .then(|| Breakage::generate(self.seed, self.workload))
+        self.is(Bug::StopsServing).then(|| Breakage::generate(self))
+    }
+
+    pub fn nodes(&self) -> usize {
+        if self.has(Habit::SingleNode) { 1 } else { NODES }
+    }
+
+    /// Whether its planned fault restarts a node.
+    pub fn restarts(&self) -> bool {
+        matches!(self.fault, Fault::Kill | Fault::KillAll | Fault::Failpoint)
+    }
+
+    /// Whether it is about a missing message, which each indeterminate dequeue would excuse.
+    pub fn misses_messages(&self) -> bool {
+        self.workload == Workload::Queue && (self.has(Habit::VeryLateRedelivery) || self.is(Bug::LostWrite))
     }
 
     pub fn known(&self) -> Option<Known> {
@@ -576,17 +617,35 @@ impl Case {
         }
     }
 
-    /// Whether an unknown result has a good reason.
+    /// Whether its witnesses prove an anomaly by themselves, whatever else happens in the run.
+    pub fn has_plain_witnesses(&self) -> bool {
+        use Workload::*;
+        let is_loss = matches!(self.bug, Some(Bug::LostWrite | Bug::LostOnRestart));
+        self.bug.is_some_and(Bug::causes_anomalies)
+            // Only the final reads show these.
+            && !(is_loss && matches!(self.workload, Queue | Kafka | Rows))
+            && !self.blurs_anomalies()
+    }
+
+    fn blurs_anomalies(&self) -> bool {
+        self.ending == Ending::Hunt
+            // A known anomaly may keep the checker from reaching the rest of its key.
+            || self.known() == Some(Known::StaleRead)
+            || self.has_any(&[Habit::UndeclaredRejections, Habit::CheckerCrashes])
+            || (self.has(Habit::BareMessages) && self.has(Habit::OffsetGaps))
+    }
+
+    /// Whether an unknown result has a good reason, unless there is a plain witness.
     pub fn is_disturbed(&self) -> bool {
         use Fault::*;
         // Without `responded`, an unfamiliar error may be a rejection or a timeout.
         let has_unfamiliar_errors =
             self.is(Bug::HungFollower) || self.has_any(&[Habit::RejectionsMentionTimeout, Habit::Elections]);
-        matches!(self.ending, Ending::Interrupt { .. } | Ending::Hunt)
-            // A known anomaly may keep the checker from reaching the rest of its key.
-            || self.known() == Some(Known::StaleRead)
+        self.blurs_anomalies()
+            || matches!(self.ending, Ending::Interrupt { .. })
+            || self.outage.is_some()
             || (self.uses_driver && !self.dialect.has_responded_field && has_unfamiliar_errors)
-            || self.has_any(&[Habit::BlockingDequeues, Habit::UndeclaredRejections])
+            || self.has(Habit::BlockingDequeues)
             || (self.has_any(&[Habit::SessionsInMemory, Habit::TokensExpire]) && !self.has(Habit::RenewsLogin))
             || matches!(self.fault, HalfDone | UndoFails)
             || self.has_any(BROKEN_TOOLS)
@@ -599,7 +658,6 @@ impl Case {
             // A limit or the load may explain these.
             || self.is(Bug::EndlessCompaction)
             || self.breakage().is_some_and(|breakage| !breakage.is_total() || self.uses(Load::ValueSize))
-            || (self.has(Habit::BareMessages) && self.has(Habit::OffsetGaps))
     }
 }
 
@@ -626,6 +684,9 @@ impl fmt::Display for Case {
             f,
             ", fault {:?}, ending {:?}, habits {:?}, load {:?}",
             self.fault, self.ending, self.habits, self.load
-        )
+        )?;
+        self.outage
+            .iter()
+            .try_for_each(|outage| write!(f, ", {outage:?}"))
     }
 }

@@ -47,6 +47,9 @@ pub fn write(case: &Case, folder: &Folder) -> io::Result<String> {
         if case.has(Habit::CountOverridden) {
             line += &format!(" --nodes {NODES}");
         }
+        if case.has(Habit::OverlappingFaults) {
+            line += " --overlap";
+        }
         line += match case.workload {
             _ if case.has(Habit::DefaultKeys) => "",
             Workload::Table => "",
@@ -152,7 +155,7 @@ fn node_tables(case: &Case, program: &str) -> String {
     let count = if case.has(Habit::CountOverridden) {
         1
     } else {
-        NODES
+        case.nodes()
     };
     format!("{common}count = {count}\n{}", process("http", "{{ all.http }}"))
 }
@@ -179,6 +182,9 @@ fn own_tables(case: &Case, crash: &str, checker: &str) -> String {
     tables += match case.workload {
         Workload::Guests => GUESTS_MODEL,
         Workload::Inventory => STOCK_MODEL,
+        Workload::Scan if case.has(Habit::NonAtomicScans) => {
+            "[scan]\natomic = false\nsupports = ['bounds', 'limit', 'descending', 'delete_range']\n"
+        }
         Workload::Scan => {
             "[scan]\natomic = true\nsupports = ['bounds', 'limit', 'descending', 'delete_range']\n"
         }
@@ -259,9 +265,10 @@ fn ok_rule(case: &Case) -> Option<String> {
     let has_404 = case.has(Habit::MissingIs404);
     let statuses = [
         (200, true),
+        (201, case.has(Habit::CreatedIs201)),
         (204, case.has(Habit::EmptyIs204)),
         (400, case.has(Habit::MissingIs400)),
-        (404, has_404),
+        (404, has_404 || case.has(Habit::DeleteOfNothingIs404)),
     ];
     let statuses: Vec<_> = statuses.iter().filter(|it| it.1).map(|it| it.0).collect();
     // These statuses are no success by default.

@@ -107,12 +107,26 @@ pub enum Habit {
     NamesItsNode,
     /// They have a number that grows with each restart.
     ReportsTerm,
+    /// They have the number of the key's versions.
+    ReportsVersion,
+    /// They have a duration of a few milliseconds, which resembles a code.
+    ReportsDuration,
+    /// Those to updates have a flag for a key that had no value.
+    FlagsNewKeys,
+    CreatedIs201,
+    DeleteOfNothingIs404,
+    /// The file does not claim that scans are atomic.
+    NonAtomicScans,
+    SingleNode,
+    /// The test has `--overlap`.
+    OverlappingFaults,
     /// The control node gets a fifth of a processor. Only a simulation has this.
     Overloaded,
 }
 
 /// Each habit, with its probability in percent where it applies.
 pub const HABITS: &[(Habit, u64)] = &[
+    (Habit::SingleNode, 12),
     (Habit::VeryLateRedelivery, 25),
     (Habit::UndeclaredRejections, 10),
     (Habit::BareBodies, 35),
@@ -172,8 +186,26 @@ pub const HABITS: &[(Habit, u64)] = &[
     (Habit::Overloaded, 8),
     (Habit::NamesItsNode, 40),
     (Habit::ReportsTerm, 40),
+    (Habit::ReportsVersion, 20),
+    (Habit::ReportsDuration, 15),
+    (Habit::FlagsNewKeys, 20),
+    (Habit::CreatedIs201, 20),
+    (Habit::DeleteOfNothingIs404, 35),
+    (Habit::NonAtomicScans, 30),
+    (Habit::OverlappingFaults, 50),
 ];
 
+/// These need several nodes.
+pub const CLUSTER_HABITS: &[Habit] = &[
+    Habit::RejectingFollowers,
+    Habit::UnavailableFollowers,
+    Habit::RedirectingFollowers,
+    Habit::EventualLag,
+    Habit::SequentialLag,
+    Habit::CountOverridden,
+    Habit::StorageRole,
+    Habit::DataChecks,
+];
 pub const FOLLOWER_HABITS: &[Habit] = &[
     Habit::RejectingFollowers,
     Habit::UnavailableFollowers,

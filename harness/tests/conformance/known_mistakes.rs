@@ -3,6 +3,9 @@
 
 use crate::outcome::Mistake;
 
+/// The number of seeds in `.ci/long simulated`.
+const MEASURED_SEEDS: f64 = 44_000.0;
+
 #[derive(Debug)]
 pub struct KnownMistake {
     pub cause: &'static str,
@@ -11,8 +14,8 @@ pub struct KnownMistake {
     case: &'static str,
     unless: Option<&'static str>,
     output: &'static str,
-    /// How many of 10,000 seeds may have it.
-    tolerated: u64,
+    /// How many cases of the long campaign have it.
+    measured: u32,
 }
 
 static KNOWN_MISTAKES: &[KnownMistake] = &[
@@ -22,7 +25,7 @@ static KNOWN_MISTAKES: &[KnownMistake] = &[
         case: "UndeclaredRejections",
         unless: None,
         output: r#"The response to .*"success":false"#,
-        tolerated: 30,
+        measured: 30,
     },
     KnownMistake {
         cause: "an expired login excuses no failure to recover if an attempt got no response, or if it expired with a 400 and without a restart",
@@ -30,7 +33,7 @@ static KNOWN_MISTAKES: &[KnownMistake] = &[
         case: "SessionsInMemory|TokensExpire",
         unless: Some("RenewsLogin"),
         output: "(?s)INVALID +(The cluster|[0-9]+ final read).*unknown session",
-        tolerated: 40,
+        measured: 40,
     },
     KnownMistake {
         cause: "a node may stop serving the updates of a model or of `unique-ids`, since those are not compared at each node",
@@ -38,7 +41,7 @@ static KNOWN_MISTAKES: &[KnownMistake] = &[
         case: "(Guests|Inventory|UniqueIds) .*StopsServing.*is_everywhere: false",
         unless: None,
         output: "",
-        tolerated: 30,
+        measured: 30,
     },
     KnownMistake {
         cause: "one function of a lock may stop succeeding, if the other one does or the locks stay held",
@@ -46,15 +49,15 @@ static KNOWN_MISTAKES: &[KnownMistake] = &[
         case: "Lock .*StopsServing",
         unless: None,
         output: "",
-        tolerated: 10,
+        measured: 10,
     },
     KnownMistake {
         cause: "small fencing tokens in bare bodies can count as codes, so a repeated one is excused as an unusual response",
         mistake: Mistake::ExcusedViolation,
-        case: "Lock .*bug Duplicate",
+        case: "Lock .*bug (Duplicate|TwoLockHolders)",
         unless: None,
         output: "what an unusual response means",
-        tolerated: 10,
+        measured: 10,
     },
     KnownMistake {
         cause: "large values sometimes excuse writes that stop at a restart",
@@ -62,7 +65,7 @@ static KNOWN_MISTAKES: &[KnownMistake] = &[
         case: "NoWritesAfterRestart.*ValueSize",
         unless: None,
         output: "large values may be the cause",
-        tolerated: 1,
+        measured: 1,
     },
     KnownMistake {
         cause: "forgotten request IDs pass if the restarted node rejects updates until the main phase ends",
@@ -70,7 +73,39 @@ static KNOWN_MISTAKES: &[KnownMistake] = &[
         case: "ForgetsRequestIds.*ReadOnlyAfterRestart",
         unless: None,
         output: "",
-        tolerated: 4,
+        measured: 4,
+    },
+    KnownMistake {
+        cause: "a suggested `ok` may name the values of a term",
+        mistake: Mistake::WrongHint,
+        case: "^responses .*Term",
+        unless: None,
+        output: "",
+        measured: 250,
+    },
+    KnownMistake {
+        cause: "one node may stop serving a request that not every node had served three times without a fault",
+        mistake: Mistake::MissedViolation,
+        case: "StopsServing.*is_everywhere: false",
+        unless: None,
+        output: "",
+        measured: 120,
+    },
+    KnownMistake {
+        cause: "a rejection that only reads get counts as an empty read",
+        mistake: Mistake::FalsePositive,
+        case: "^responses .* of Reads",
+        unless: None,
+        output: "",
+        measured: 30,
+    },
+    KnownMistake {
+        cause: "a key's version can count as a code, so a loss is excused as an unusual response",
+        mistake: Mistake::ExcusedViolation,
+        case: "^responses .*Version",
+        unless: None,
+        output: "what an unusual response means",
+        measured: 30,
     },
     KnownMistake {
         cause: "range deletes may stop succeeding if their connections are closed",
@@ -78,7 +113,7 @@ static KNOWN_MISTAKES: &[KnownMistake] = &[
         case: "delete_range.*ClosedConnection",
         unless: None,
         output: "",
-        tolerated: 1,
+        measured: 1,
     },
 ];
 
@@ -100,8 +135,10 @@ impl KnownMistake {
 
     /// How many cases of a campaign may have it. A single seed is run to look at its case, so that fails.
     pub fn limit(&self, seeds: u64) -> usize {
+        let expected = f64::from(self.measured) * seeds as f64 / MEASURED_SEEDS;
         if seeds > 1 {
-            (self.tolerated * seeds).div_ceil(10_000) as usize
+            // Any change of timing deals the cases anew, so this allows three standard deviations.
+            (expected + 3.0 * expected.sqrt()).ceil() as usize
         } else {
             0
         }

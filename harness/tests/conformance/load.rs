@@ -98,6 +98,8 @@ pub fn with_bug_of_option(case: Case) -> Case {
         bug_period: 1,
         bug_onset_ms: 0,
         bug_needs: Some(option),
+        is_bug_local: false,
+        outage: None,
         load: [option].into(),
         fault: Fault::None,
         speed: Speed::Instant,

@@ -21,7 +21,7 @@ use crate::load::{self, Load};
 use crate::login::Sessions;
 use crate::os::{self, Port, Stream, random};
 use crate::replica::Replica;
-use crate::request::{RESTART, Reply, Request};
+use crate::request::{RESTART, Reply, Request, Versions};
 use crate::truth::{self, Record, Witness};
 
 const START_DELAY: Duration = Duration::from_millis(600);
@@ -379,7 +379,7 @@ impl Node {
         }
     }
 
-    fn execute(&self, request: Request) -> Reply {
+    fn execute(&self, request: Request) -> (Reply, Versions) {
         let reply = self.replica.lock().expect("no panic").execute(request);
         reply.expect("the log is usable")
     }
@@ -391,7 +391,7 @@ impl Node {
             avoids_bug: true,
             ..Request::default()
         };
-        !matches!(self.execute(read), Reply::Missing)
+        !matches!(self.execute(read).0, Reply::Missing)
     }
 
     /// The response of a node that does not lead.
@@ -463,8 +463,8 @@ impl Node {
         }
         let f = request.f.clone();
         let response = match self.execute(request) {
-            Reply::Broken(symptom @ (Symptom::Hang | Symptom::ClosedConnection)) => return Err(symptom),
-            reply => self.encode(&f, reply),
+            (Reply::Broken(symptom @ (Symptom::Hang | Symptom::ClosedConnection)), _) => return Err(symptom),
+            (reply, versions) => self.encode(&f, reply, versions),
         };
         if self.sometimes(Habit::ErrorsAfterEffect) {
             return Ok(error(500, "replication timed out"));
@@ -472,13 +472,17 @@ impl Node {
         Ok(error_response.unwrap_or(response))
     }
 
-    fn encode(&self, f: &str, reply: Reply) -> (u16, Value) {
+    fn encode(&self, f: &str, reply: Reply, versions: Versions) -> (u16, Value) {
         let has = |habit| self.case.has(habit);
         let reads_key = matches!(f, "read" | "members" | "scan");
+        let stores = matches!(f, "write" | "append" | "add" | "increment" | "insert");
         let mut result = match reply {
             Reply::Crash => os::exit(101),
             Reply::Rejected | Reply::Broken(Symptom::Rejection) => return error(421, "try again"),
             Reply::NoSlot => return error(if has(Habit::FixedKeys) { 400 } else { 507 }, "no slot"),
+            Reply::Broken(Symptom::Unavailable) => return error(503, "overloaded"),
+            Reply::Broken(Symptom::Throttled) => return error(429, "slow down"),
+            Reply::Broken(Symptom::ErrorBody) => return error(200, "no quorum"),
             Reply::Broken(_) => return error(500, "checksum mismatch"),
             Reply::Compacted => return error(410, "compacted"),
             Reply::PreconditionFailed
@@ -504,6 +508,9 @@ impl Node {
                     several => several.into(),
                 }
             }
+            Reply::Ok(_) if f == "delete" && versions.was_absent && has(Habit::DeleteOfNothingIs404) => {
+                return (404, json!({}));
+            }
             Reply::Ok(result) => result,
         };
         if self.case.uses(Load::ValueSize) {
@@ -512,16 +519,20 @@ impl Node {
         if has(Habit::NumbersAsStrings) {
             result = quote_numbers(result);
         }
+        let status = 200 + u16::from(stores && versions.was_absent && has(Habit::CreatedIs201));
         if has(Habit::BareBodies) {
-            return (200, result);
+            return (status, result);
         }
         let fields = [
             Some(("value", result)),
             has(Habit::UndeclaredRejections).then(|| ("success", true.into())),
             has(Habit::NamesItsNode).then(|| ("member", self.index.into())),
             has(Habit::ReportsTerm).then(|| ("term", (2 + self.restarts()).into())),
+            has(Habit::ReportsVersion).then(|| ("version", versions.count.into())),
+            has(Habit::ReportsDuration).then(|| ("took", (random() % 8).saturating_sub(4).into())),
+            (stores && has(Habit::FlagsNewKeys)).then(|| ("created", versions.was_absent.into())),
         ];
-        (200, fields.into_iter().flatten().collect())
+        (status, fields.into_iter().flatten().collect())
     }
 }
 

@@ -15,6 +15,7 @@ pub enum Stream {
     Simulation,
     Speed,
     Breakage,
+    Outage,
 }
 
 pub struct Random(ChaCha8Rng);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use nix::fcntl::{Flock, FlockArg};
 
 use crate::case::Case;
-use crate::request::{Command, Reply, Request};
+use crate::request::{Command, Reply, Request, Versions};
 use crate::state::State;
 use crate::{os, truth};
 
@@ -36,7 +36,7 @@ impl Replica {
         })
     }
 
-    pub fn execute(&mut self, request: Request) -> std::io::Result<Reply> {
+    pub fn execute(&mut self, request: Request) -> std::io::Result<(Reply, Versions)> {
         let mut log =
             Flock::lock(self.log.try_clone()?, FlockArg::LockExclusive).map_err(|(_, errno)| errno)?;
         let mut text = String::new();
@@ -62,6 +62,6 @@ impl Replica {
             log.write_all(line.as_bytes())?;
             self.applied_bytes += line.len() as u64;
         }
-        Ok(reply)
+        Ok((reply, self.state.versions(&command.request.key)))
     }
 }

@@ -48,6 +48,13 @@ pub enum Reply {
     Crash,
 }
 
+/// What a response may say about its key besides the result.
+#[derive(Clone, Copy)]
+pub struct Versions {
+    pub count: usize,
+    pub was_absent: bool,
+}
+
 impl Request {
     pub fn is_read(&self) -> bool {
         matches!(

@@ -9,7 +9,7 @@ use perjury_runner::Phase;
 use serde_json::Value;
 
 use crate::case::{Case, Ending, MODEL_OPENING_MS, Workload};
-use crate::files::{self, NODES};
+use crate::files;
 use crate::folder::{Folder, Mode, RUNS};
 use crate::habit::Habit;
 use crate::outcome::{Mistake, Outcome, Scenario, Truth, Verdict};
@@ -72,7 +72,8 @@ impl Scenario for Case {
         // The bug may begin while a model's calls are still made one at a time.
         let is_in_opening = truth != Truth::Legal && self.workload.has_model() && has_long_opening(&latest);
         let is_overloaded = self.has(Habit::Overloaded) && self.bug.is_some() && mode == Mode::Simulated;
-        outcome.is_disturbed = self.is_disturbed() || is_in_opening || is_overloaded;
+        let is_plain = truth == Truth::Violated && self.has_plain_witnesses();
+        outcome.is_disturbed = is_in_opening || !is_plain && (self.is_disturbed() || is_overloaded);
         let is_cut_short = self.ending == Ending::Hunt && self.bug.is_some();
         outcome.mistake = match (truth, verdict) {
             _ if outcome.mistake.is_some() => outcome.mistake,
@@ -82,7 +83,7 @@ impl Scenario for Case {
             (Truth::Violated, Verdict::Unknown) if !outcome.is_disturbed && mode == Mode::Simulated => {
                 Some(Mistake::ExcusedViolation)
             }
-            (_, Verdict::Valid) if journal.started.len() != NODES => Some(Mistake::MissingNodes),
+            (_, Verdict::Valid) if journal.started.len() != self.nodes() => Some(Mistake::MissingNodes),
             _ => recheck(self, &folder, &runs, exit_code)?,
         };
         outcome.witness = witness.map(|witness| serde_json::to_string(witness).expect("JSON"));

@@ -5,6 +5,7 @@
 
 pub mod server;
 
+use std::time::Duration;
 use std::{fmt, io};
 
 use crate::folder::{Folder, Mode, OUTPUT};
@@ -13,7 +14,9 @@ use crate::programs::REJECTING_NODE;
 use crate::random::{Random, Stream};
 use crate::speed::Speed;
 
-const ALL_FIELDS: [usize; 7] = [1, 2, 3, 4, 5, 6, 7];
+const TIME_LIMIT: Duration = Duration::from_secs(3);
+
+const ALL_FIELDS: [usize; 8] = [1, 2, 3, 4, 5, 6, 7, 8];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
@@ -47,8 +50,8 @@ pub enum Rejections {
     Timeouts(u64),
     /// This percentage, all of which take effect.
     LostAcknowledgements(u64),
-    /// All in the second second.
-    Outage,
+    /// All in this second, from 0. The final reads are in the fourth.
+    Outage(u64),
     /// All at two of three nodes.
     Followers,
 }
@@ -57,9 +60,22 @@ pub enum Rejections {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     All,
+    Reads,
     Updates,
     NewKeys,
     ExistingKeys,
+}
+
+/// A further field of successes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extra {
+    Id,
+    /// That of the key.
+    Version,
+    /// A flag for a key that had no value.
+    Created,
+    /// A small number that grows every two seconds.
+    Term,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,12 +96,12 @@ pub struct Case {
     pub scope: Scope,
     pub speed: Speed,
     pub bug: Option<Bug>,
-    /// Whether successes have an ID, a version and a flag for a new key.
-    pub has_extras: bool,
+    pub bug_percent: u64,
+    pub extras: Vec<Extra>,
     /// Whether a missing key is "not found", and not an empty value.
     pub has_not_found: bool,
     /// The names of the fields, by their number less 1.
-    pub names: [String; 7],
+    pub names: [String; ALL_FIELDS.len()],
     /// The messages of rejections.
     pub errors: Vec<String>,
     pub mismatch: String,
@@ -103,11 +119,12 @@ impl fmt::Display for Case {
             scope,
             speed,
             bug,
+            extras,
             ..
         } = self;
         write!(
             f,
-            "responses {seed}: {protocol:?}, {workload}, {style:?}, {rejections:?} of {scope:?}, {speed:?}, bug {bug:?}"
+            "responses {seed}: {protocol:?}, {workload}, {style:?}, {rejections:?} of {scope:?}, {speed:?}, bug {bug:?}, extras {extras:?}"
         )
     }
 }
@@ -125,7 +142,7 @@ impl Case {
     pub fn generate(seed: u64) -> Self {
         use {Bug::*, Rejections::*, Style::*};
         let random = &mut Random::new(seed, Stream::Responses);
-        let percent = random.pick(&[3, 8, 15, 30]);
+        let (percent, second) = (random.pick(&[1, 3, 8, 15, 30, 60]), random.below(4));
         let mut case = Case {
             seed,
             protocol: [Protocol::Http, Protocol::Grpc, Protocol::Text][seed as usize % 3],
@@ -136,11 +153,15 @@ impl Case {
                 Rejections::Some(percent),
                 Timeouts(percent),
                 LostAcknowledgements(percent),
-                Outage,
+                Outage(second),
                 Followers,
             ]),
             bug: (seed % 2 == 1).then(|| random.pick(&[LostWrite, LostWrite, MissingKey, Phantom])),
-            has_extras: random.percent(50),
+            bug_percent: random.pick(&[2, 10]),
+            extras: [Extra::Id, Extra::Version, Extra::Created, Extra::Term]
+                .into_iter()
+                .filter(|_| random.percent(35))
+                .collect(),
             has_not_found: random.percent(50),
             names: std::array::from_fn(|_| word(random)),
             errors: (0..random.pick(&[1, 1, 3, 12])).map(|_| words(random)).collect(),
@@ -150,6 +171,7 @@ impl Case {
                 Scope::All,
                 Scope::All,
                 Scope::All,
+                Scope::Reads,
                 Scope::Updates,
                 Scope::NewKeys,
                 Scope::ExistingKeys,
@@ -237,7 +259,9 @@ impl Case {
     }
 
     fn proto(&self) -> String {
-        let types = ["bool", "int32", "string", "string", "string", "int64", "bool"];
+        let types = [
+            "bool", "int32", "string", "string", "string", "int64", "bool", "int32",
+        ];
         let fields = |numbers: &[usize]| {
             String::from_iter(
                 numbers
@@ -272,7 +296,7 @@ impl Scenario for Case {
             folder.write(OUTPUT, "")?;
             folder.write("store.toml", self.system_file(&program) + more)?;
             folder.run(&format!(
-                "test --system ./store.toml -w {workload} -t 3s --rate 50 --recovery-limit 3s --seed {seed}"
+                "test --system ./store.toml -w {workload} -t {TIME_LIMIT:?} --rate 50 --recovery-limit 3s --seed {seed}"
             ))
         };
         let code = test(&mut folder, "")?;
@@ -289,6 +313,10 @@ impl Scenario for Case {
         };
         if !matches!(code, Some(0..=2)) {
             outcome.mistake = Some(Mistake::NoVerdict);
+        } else if (truth, code, mode) == (Truth::Violated, Some(2), Mode::Simulated)
+            && self.rejections == Rejections::Never
+        {
+            outcome.mistake = Some(Mistake::ExcusedViolation);
         } else if let Some(line) = suggestion(&folder).filter(|_| truth == Truth::Legal && code == Some(2))
             && (!matches!(test(&mut folder, &line)?, Some(0 | 2)) || suggestion(&folder).is_some())
         {

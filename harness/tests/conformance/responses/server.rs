@@ -10,12 +10,12 @@ use std::time::Duration;
 use perjury_runtime::Instant;
 use serde_json::{Map, Value, json};
 
-use super::{Bug, Case, Protocol, Rejections, Scope, Style};
+use super::{Bug, Case, Extra, Protocol, Rejections, Scope, Style, TIME_LIMIT};
 use crate::node::{Message, read_request};
 use crate::os::{self, Port};
 use crate::random::{Random, Stream};
 
-/// The store's own record of the wrong results that it has returned.
+/// The store's own record of the wrong results that it has returned during the main phase. Later reads may not be in the history.
 pub const WITNESSES: &str = "perjury-witnesses";
 
 /// The numbers of the fields.
@@ -26,8 +26,7 @@ const VALUE: usize = 4;
 const ID: usize = 5;
 const VERSION: usize = 6;
 const CREATED: usize = 7;
-
-const BUG_PERCENT: u64 = 10;
+const TERM: usize = 8;
 
 /// After this time, the client of a write has had its acknowledgement.
 const DELIVERY: Duration = Duration::from_millis(200);
@@ -73,13 +72,14 @@ impl Store {
             Rejections::Some(percent)
             | Rejections::Timeouts(percent)
             | Rejections::LostAcknowledgements(percent) => self.random.percent(percent),
-            Rejections::Outage => self.began.elapsed().as_secs() == 1,
+            Rejections::Outage(second) => self.began.elapsed().as_secs() == second,
             Rejections::Followers => self.is_follower,
         };
         let is_read = path.starts_with("/read") || path.starts_with("/members");
         let is_new = self.entry_of(path).is_none_or(|entry| entry.value.is_empty());
         let is_in_scope = match self.case.scope {
             Scope::All => true,
+            Scope::Reads => is_read,
             Scope::Updates => !is_read,
             Scope::NewKeys => !is_read && is_new,
             Scope::ExistingKeys => !is_new,
@@ -105,10 +105,9 @@ impl Store {
     fn apply(&mut self, path: &str, is_answered: bool) -> Answer {
         let [verb, key, value, old] =
             [1, 2, 3, 4].map(|index| path.split('/').nth(index).unwrap_or_default());
-        let bug = self
-            .case
-            .bug
-            .filter(|_| is_answered && self.began.elapsed() > DELIVERY && self.random.percent(BUG_PERCENT));
+        let bug = self.case.bug.filter(|_| {
+            is_answered && self.began.elapsed() > DELIVERY && self.random.percent(self.case.bug_percent)
+        });
         let entry = self.entries.entry(key.to_owned()).or_default();
         let is_old =
             |time: Option<Instant>| is_answered && time.is_some_and(|time| time.elapsed() > DELIVERY);
@@ -120,7 +119,7 @@ impl Store {
                     Some(Bug::Phantom) => (Answer::Found("987654321".to_owned()), true),
                     _ => (Answer::Found(entry.value.clone()), is_old(entry.lost)),
                 };
-                if is_wrong {
+                if is_wrong && self.began.elapsed() < TIME_LIMIT {
                     std::fs::write(self.truth.join(WITNESSES), path).expect("a witness");
                 }
                 return answer;
@@ -185,6 +184,7 @@ impl Store {
             json!(""),
             json!(0),
             json!(false),
+            json!(0),
         ];
         let mut all = BTreeMap::from_iter((1..).zip(defaults));
         match self.fields(path) {
@@ -198,7 +198,7 @@ impl Store {
     /// The fields of a response, or the message of a "not found".
     fn fields(&mut self, path: &str) -> Result<BTreeMap<usize, Value>, String> {
         let (answer, (code, error), case) = (self.execute(path), self.error(), &self.case);
-        let is_cas = path.starts_with("/cas");
+        let (is_cas, has) = (path.starts_with("/cas"), |extra| case.extras.contains(&extra));
         let mut fields = BTreeMap::from_iter(match case.style {
             Style::Code => Some((CODE, json!(0))),
             Style::Message => is_cas.then_some((FLAG, json!(true))),
@@ -219,16 +219,17 @@ impl Store {
             Answer::Found(value) => _ = fields.insert(VALUE, json!(value)),
             Answer::Done { is_new } => {
                 fields.extend((is_cas && case.style == Style::Code).then_some((VALUE, json!("yes"))));
-                fields.extend(case.has_extras.then_some((CREATED, json!(is_new))));
+                fields.extend(has(Extra::Created).then_some((CREATED, json!(is_new))));
             }
         }
-        if case.has_extras {
-            let version = self.entry_of(path).map(|entry| entry.version);
-            fields.extend([
-                (ID, json!(format!("{:x}", self.random.below(u64::MAX)))),
-                (VERSION, json!(version)),
-            ]);
-        }
+        let version = self.entry_of(path).map(|entry| entry.version);
+        let (id, term) = (
+            self.random.below(u64::MAX),
+            2 + self.began.elapsed().as_secs() / 2,
+        );
+        fields.extend(has(Extra::Id).then(|| (ID, json!(format!("{id:x}")))));
+        fields.extend(has(Extra::Version).then(|| (VERSION, json!(version))));
+        fields.extend(has(Extra::Term).then(|| (TERM, json!(term))));
         Ok(fields)
     }
 }

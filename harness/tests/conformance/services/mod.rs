@@ -3,6 +3,7 @@
 pub mod server;
 
 use libtest_mimic::{Failed, Trial};
+use serde_json::Value;
 
 use crate::folder::{Folder, Mode, OUTPUT, RUNS};
 use crate::programs::SERVICE;
@@ -121,7 +122,14 @@ fn expect_with(tables: &str, seed: u64, options: &str, exit: i32, text: &str) ->
         );
         let code = folder.run(&line)?;
         let shows = |name: &str| folder.read(name).contains(text);
-        if code == Some(exit) && (shows(OUTPUT) || shows(&format!("{RUNS}/latest/verdict.json"))) {
+        let verdict = format!("{RUNS}/latest/verdict.json");
+        // A busy machine makes a missed deadline unknown.
+        let is_overloaded = || {
+            let stored: Value = serde_json::from_str(&folder.read(&verdict)).unwrap_or_default();
+            let mut excused = stored["excused"].as_array().into_iter().flatten();
+            (exit, code) == (1, Some(2)) && excused.any(|one| one["excuse"] == "overload")
+        };
+        if (code == Some(exit) || is_overloaded()) && (shows(OUTPUT) || shows(&verdict)) {
             return Ok(());
         } else if !matches!(code, Some(0 | 2)) {
             break;

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use crate::breakage::Symptom;
+use crate::breakage::{Outage, Symptom};
 use crate::case::{Bug, Case, Workload};
 use crate::habit::Habit;
 use crate::known::{self, Known};
 use crate::load::Load;
-use crate::request::{Command, RESTART, Reply, Request};
+use crate::request::{Command, RESTART, Reply, Request, Versions};
 use crate::truth::{Record, Step, Witness};
 
 /// No client writes this value.
@@ -83,6 +83,46 @@ impl State {
     }
 
     pub fn apply(&mut self, command: &Command) -> (Reply, Vec<Record>) {
+        let reply = match self.current_outage(command) {
+            None => self.execute_once(command),
+            Some(outage) => {
+                if outage.has_effect {
+                    self.execute_once(command);
+                }
+                Reply::Broken(outage.breakage.symptom)
+            }
+        };
+        (reply, std::mem::take(&mut self.records))
+    }
+
+    /// How many versions a key has, and whether it had no value before the last one.
+    pub fn versions(&self, key: &str) -> Versions {
+        let entries = self.entries.get(key).map_or(&[][..], Vec::as_slice);
+        Versions {
+            count: entries.len(),
+            was_absent: entries
+                .iter()
+                .nth_back(1)
+                .is_none_or(|entry| entry.value.is_null()),
+        }
+    }
+
+    fn current_outage(&self, command: &Command) -> Option<Outage> {
+        let outage = self
+            .case
+            .outage
+            .as_ref()
+            .filter(|_| command.request.f != RESTART)?;
+        let origin_ms = match outage.breakage.needs_restart {
+            true => self.restarted_ms,
+            false => self.first_operation_ms,
+        };
+        let is_due = outage.span_ms.contains(&command.at_ms.saturating_sub(origin_ms?));
+        (is_due && outage.breakage.affects(command, &self.case)).then(|| outage.clone())
+    }
+
+    /// Repeats the reply if the request's ID is known.
+    fn execute_once(&mut self, command: &Command) -> Reply {
         let id = command
             .request
             .id
@@ -95,7 +135,7 @@ impl State {
         if let Some(id) = id.filter(|_| !matches!(reply, Reply::Rejected | Reply::Broken(_))) {
             self.replies.insert(id.clone(), reply.clone());
         }
-        (reply, std::mem::take(&mut self.records))
+        reply
     }
 
     fn execute(&mut self, command: &Command) -> Reply {
@@ -150,6 +190,7 @@ impl State {
             && self.is_after_onset(command)
             && command.random.is_multiple_of(self.case.bug_period)
             && !command.request.avoids_bug
+            && (!self.case.is_bug_local || command.node == self.case.target)
             && (self.case.bug_needs != Some(Load::ColdKeys) || self.is_evicted(&command.request.key))
             && !command.request.is_probe();
         if triggers {
@@ -169,11 +210,7 @@ impl State {
             true => self.restarted_ms.is_some(),
             false => self.is_after_onset(command),
         };
-        let is_affected = has_begun
-            && (breakage.is_everywhere || command.node == self.case.target)
-            && (breakage.symptom != Symptom::MostlyErrors || !command.random.is_multiple_of(10))
-            && breakage.affects(&command.request);
-        is_affected.then_some(breakage.symptom)
+        (has_begun && breakage.affects(command, &self.case)).then_some(breakage.symptom)
     }
 
     fn has_slot(&self, key: &str) -> bool {
