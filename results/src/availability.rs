@@ -17,15 +17,26 @@ pub(crate) fn describe_outage(evidence: &Evidence) -> Option<String> {
     ))
 }
 
-/// The end of a valid run's headline, if an outage took much of the run.
+/// The end of a valid run's headline, if an outage took much of the run or was not expected.
 pub(crate) fn describe_long_outage(evidence: &Evidence) -> Option<String> {
-    let outage = evidence.verdict.as_ref()?.availability.longest_outage?;
-    (outage.lasted_ns >= LONG_OUTAGE_NS.max(evidence.end() / 4)).then(|| {
-        format!(
-            ", but an outage left no successful write for {}",
-            words::duration(outage.lasted_ns)
-        )
-    })
+    let availability = &evidence.verdict.as_ref()?.availability;
+    let long = availability
+        .longest_outage
+        .filter(|outage| outage.lasted_ns >= LONG_OUTAGE_NS.max(evidence.end() / 4));
+    let outage = availability.undeclared_outage.or(long)?;
+    Some(format!(
+        ", but an outage left no successful write for {}",
+        words::duration(outage.lasted_ns)
+    ))
+}
+
+/// How to fail on an outage that the system file does not limit: a sentence, and the line that it announces.
+pub(crate) fn suggest_limit(evidence: &Evidence) -> Option<(&'static str, String)> {
+    let outage = evidence.verdict.as_ref()?.availability.undeclared_outage?;
+    Some((
+        "to make such an outage a violation, add under [node]:",
+        outage.limiting_line(),
+    ))
 }
 
 /// One sentence for each failover that did not happen.
@@ -51,5 +62,9 @@ pub(crate) fn describe_missed_failovers(evidence: &Evidence) -> Vec<String> {
 /// All of these sentences.
 pub(crate) fn describe(evidence: &Evidence) -> Vec<String> {
     let outage = describe_outage(evidence).into_iter();
-    outage.chain(describe_missed_failovers(evidence)).collect()
+    let hint = suggest_limit(evidence).map(|(sentence, line)| format!("{sentence} {line}"));
+    outage
+        .chain(describe_missed_failovers(evidence))
+        .chain(hint)
+        .collect()
 }

@@ -330,6 +330,19 @@ fn write_recorded(out: &mut String, evidence: &Evidence, paint: Styler) -> std::
     if let Some(outage) = availability::describe_outage(evidence) {
         writeln!(out, "  {} {outage}", paint.dim("outage   "))?;
     }
+    if let Some((sentence, line)) = availability::suggest_limit(evidence) {
+        writeln!(
+            out,
+            "  {} {sentence}\n            {line}",
+            paint.bold("hint     ")
+        )?;
+    }
+    if let Some(situations) = coverage.and_then(words::situations) {
+        writeln!(out, "  {} {situations}", paint.dim("evidence "))?;
+    }
+    for limitation in coverage.into_iter().flat_map(words::limitations) {
+        writeln!(out, "  {} {limitation}", paint.bold("warning  "))?;
+    }
     let [ok, fail, info] = evidence.count_outcomes();
     let injected = evidence
         .faults
@@ -490,6 +503,15 @@ fn write_recovery(
 
 fn write_coverage(out: &mut String, verdict: &VerdictRecord, paint: Styler) -> std::fmt::Result {
     let said = headline::missing_is_above(verdict);
+    // The headline has only the first line, except of a mistake in a model.
+    let first = verdict
+        .coverage
+        .missing
+        .first()
+        .filter(|_| said && verdict.model_mistake().is_none());
+    for hint in first.into_iter().flat_map(|first| first.lines().take(10).skip(1)) {
+        writeln!(out, "  {}", words::sanitize(hint, 2_000))?;
+    }
     for missing in verdict.coverage.missing.iter().skip(usize::from(said)) {
         // Further lines may have something to copy into a file.
         let lines = Vec::from_iter(missing.lines().take(10).map(|line| words::sanitize(line, 2_000)));

@@ -595,7 +595,13 @@ fn describe_undecided(verdict: &VerdictRecord) -> String {
     if let Some(finding) = verdict.open_check() {
         return words::sanitize(&finding.sentence, MAX_HEADLINE_CHARS);
     }
-    match verdict.coverage.missing.first() {
+    // Further lines are hints.
+    match verdict
+        .coverage
+        .missing
+        .first()
+        .map(|text| text.lines().next().unwrap_or_default())
+    {
         Some(missing)
             if verdict.open_excuses().next().is_some()
                 || verdict

@@ -12,7 +12,9 @@ use crate::record::TestRecord;
 
 /// The client that a process belongs to; the process itself if the number of clients is not known.
 pub(crate) fn client_of(process: u64, test: &TestRecord) -> u64 {
-    process.checked_rem(test.concurrency as u64).unwrap_or(process)
+    process
+        .checked_rem(test.initial_concurrency.unwrap_or(test.concurrency) as u64)
+        .unwrap_or(process)
 }
 
 impl Evidence {

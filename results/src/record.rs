@@ -32,6 +32,9 @@ pub struct TestRecord {
     pub nodes: u16,
     /// The number of concurrent clients.
     pub concurrency: usize,
+    /// Their number at the start, if the test reduced it. Process numbers advance by it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub initial_concurrency: Option<usize>,
     /// The target rate of all clients together, in operations per second; 0 for no limit.
     pub rate: f64,
     /// The number of keys in use at a time; 0 for the workload's default.

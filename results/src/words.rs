@@ -135,6 +135,30 @@ pub(crate) fn term_suffix(words: &str, term: u64) -> String {
     }
 }
 
+/// How often the run had each situation that its workload depends on.
+pub(crate) fn situations(coverage: &perjury_workloads::Coverage) -> Option<String> {
+    let all = coverage.situations.iter();
+    let counts =
+        Vec::from_iter(all.map(|(name, number)| format!("{}: {}", sanitize(name, 80), count(*number))));
+    (!counts.is_empty()).then(|| counts.join(", "))
+}
+
+/// What the run checked less of than its options suggest, one sentence each.
+pub(crate) fn limitations(coverage: &perjury_workloads::Coverage) -> impl Iterator<Item = String> {
+    let rejected = coverage.rejected_by_ok.iter().map(|(number, example)| {
+        format!(
+            "`ok` rejected {} without an error, whose results are not checked, such as: {}",
+            plural(*number, "response"),
+            sanitize(example, 400)
+        )
+    });
+    coverage
+        .reduced_load
+        .map(|load| load.to_string())
+        .into_iter()
+        .chain(rejected)
+}
+
 /// `3 failovers observed; the longest fault lasted 16.2 s`, for an external cluster.
 pub(crate) fn failovers(coverage: &perjury_workloads::Coverage) -> Option<String> {
     let seen = coverage.failovers?;

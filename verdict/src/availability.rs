@@ -15,6 +15,21 @@ pub struct Availability {
     /// The faults that outlasted its failover time without the other nodes taking over.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missed_failovers: Vec<MissedFailover>,
+    /// Set if a fault caused an outage of more than twice the declared failover time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub late_failover: Option<LateFailover>,
+    /// A long outage that nothing in the system file limits or explains.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undeclared_outage: Option<Outage>,
+}
+
+/// An outage that far exceeded a system file's `failover`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LateFailover {
+    /// Its part during one fault.
+    pub outage: Outage,
+    /// The declared time, in milliseconds.
+    pub declared_ms: u64,
 }
 
 /// A time without a successful write.
@@ -24,6 +39,13 @@ pub struct Outage {
     pub at: u64,
     /// How long it lasted.
     pub lasted_ns: u64,
+}
+
+impl Outage {
+    /// The line of a system file with which it would fail the test.
+    pub fn limiting_line(self) -> String {
+        format!("max_outage = \"{}s\"", (self.lasted_ns / 2_000_000_000).max(1))
+    }
 }
 
 /// A change of the leader.

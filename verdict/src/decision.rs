@@ -88,6 +88,7 @@ pub fn decide(run: &Observations, mut checked: Checked) -> Summary {
         .gaps
         .retain(|gap| !run.test.is_short || gap.kind != GapKind::AssertionNotReached);
     summary.coverage.add_gaps(checked.gaps);
+    summary.coverage.rejected_by_ok = run.responses.rejected_by_ok();
     summary.require(run, false);
     summary.add_harness_errors(run);
     summary.add_failures(run);

@@ -38,7 +38,9 @@ mod suspect;
 mod traces;
 pub mod words;
 
-pub use availability::{Availability, MissedFailover, ObservedFailover, Outage, Recovery, RecoveryEvidence};
+pub use availability::{
+    Availability, LateFailover, MissedFailover, ObservedFailover, Outage, Recovery, RecoveryEvidence,
+};
 pub use checked::{Checked, Detail};
 pub use decision::{Summary, SummaryFields, decide};
 pub use failure::Failure;

@@ -104,7 +104,8 @@ impl RequiredCoverage {
             && effective_faults >= self.effective_faults
             && (self.no_fresh_keys || verdict.coverage.no_fresh_keys.is_none())
             && gaps.len() == verdict.coverage.missing.len()
-            && gaps.iter().all(|gap| self.allowed_gaps.contains(gap));
+            // The failure needed no more than this load, whatever else the workload could try.
+            && gaps.iter().all(|gap| self.allowed_gaps.contains(gap) || *gap == GapKind::NotTried);
         match verdict.outcome {
             RunOutcome::Valid | RunOutcome::Unknown if is_pass => RunOutcome::Valid,
             RunOutcome::Valid => RunOutcome::Unknown,

@@ -1,5 +1,6 @@
 //! The evidence that a run without a failure needs to be valid. The manual's list is generated from [`REQUIREMENTS`].
 
+use perjury_checker::words::duration;
 use perjury_nemesis::Node;
 use perjury_workloads::GapKind;
 
@@ -24,7 +25,7 @@ pub(crate) struct Requirement {
     pub missing: fn(&Observations) -> Vec<String>,
 }
 
-pub(crate) static REQUIREMENTS: [Requirement; 12] = [
+pub(crate) static REQUIREMENTS: [Requirement; 13] = [
     Requirement {
         needs: "A model agreed with the system while calls were made one at a time.",
         gap: GapKind::WrongModel,
@@ -209,6 +210,23 @@ pub(crate) static REQUIREMENTS: [Requirement; 12] = [
                 format!(
                     "{failed} of {all} operations failed while no fault was active: {}",
                     quiet.error
+                )
+            }))
+        },
+    },
+    Requirement {
+        needs: "No fault that left a majority stopped all writes for more than twice the declared `failover` and 2 s.",
+        gap: GapKind::LateFailover,
+        needs_complete_run: true,
+        missing: |run| {
+            Vec::from_iter(run.availability.late_failover.map(|late| {
+                format!(
+                    "a connected majority accepted no write for {} from {} on, although `failover` is {}\n\
+                     hint: if that is normal, raise `failover`. To make it a violation, add under [node]:\n{}",
+                    duration(late.outage.lasted_ns),
+                    duration(late.outage.at),
+                    duration(late.declared_ms.saturating_mul(1_000_000)),
+                    late.outage.limiting_line()
                 )
             }))
         },

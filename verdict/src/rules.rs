@@ -123,7 +123,7 @@ static INCIDENT_EXCUSES: [Excuse; 7] = [
     Excuse {
         kind: ExcuseKind::AllowedRejection,
         covers: &[Request],
-        when: "The final reads of an unacknowledged fresh key got its write's rejection, or one of the healthy cluster. Or the store stopped accepting fresh keys, but not other writes. Or a follower gave a server error as it did before the faults, or a rejection that differs from a healthy one only in its message.",
+        when: "The final reads of an unacknowledged fresh key got its write's rejection, or one of the healthy cluster. Or the store stopped accepting fresh keys, but not other writes, and not at a restart. Or a follower gave a server error as it did before the faults, or a rejection that differs from a healthy one only in its message.",
         effect: Effect::Allowed,
         applies: |it| {
             let text = match it.incident?.circumstance {
@@ -333,12 +333,16 @@ static EXCUSES: [Excuse; 29] = [
     Excuse {
         kind: ExcuseKind::ExpiredLogin,
         covers: &[NotReady, Probe, FinalReads, LastWrite, Degraded, Outage],
-        when: "Requests use `from_setup`, and a node has denied them, or rejected all of one kind since a restart, without a server error.",
+        when: "Requests use `from_setup`, and a node has denied them, or rejected all of one kind since a restart or to the end, without a server error.",
         effect: NOT_SHOWN,
         applies: |it| {
-            let mut attempts = it.own_attempts();
+            // The last attempt at a node may have lost its response.
+            let is_rejected = |last: &Exchange| {
+                let mut own = it.attempts.iter().filter(|one| one.node == last.node);
+                !last.is_server_error() && own.any(|one| one.has_response() && !one.is_server_error())
+            };
             it.doubt(DoubtKind::ExpiredLogin)
-                .filter(|_| attempts.all(|one| one.has_response() && !one.is_server_error()))
+                .filter(|_| it.own_attempts().all(is_rejected))
         },
     },
     Excuse {
@@ -490,8 +494,8 @@ static EXCUSES: [Excuse; 29] = [
         applies: |it| {
             reason(
                 !it.run.is_outage_proven,
-                "for a part of that time the locks were held, or no client got a response from a healthy node. Raise \
-                 --concurrency, or lower --request-timeout",
+                "for a part of that time the locks were held, the default load had yet to be reduced, or no client got a response \
+                 from a healthy node. For the last, raise --concurrency, or lower --request-timeout",
             )
         },
     },

@@ -16,6 +16,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
+use crate::situation::{Situation, writes};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
@@ -85,5 +86,13 @@ impl Workload for AppendWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 10), (Function::Append, 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        // One client still shows whether writes are durable.
+        vec![
+            Situation::of_reads(history),
+            Situation::of_contention(history, writes),
+        ]
     }
 }

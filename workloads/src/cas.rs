@@ -18,6 +18,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
@@ -171,5 +172,12 @@ impl Workload for CasWorkload {
         let mut least = vec![(Function::Read, 10), (Function::Write, 5), (Function::Cas, 10)];
         least.extend((self.deletes > 0).then_some((Function::Delete, 1)));
         common::minimum(&least)
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        let swaps = Situation::of_successes("successful compare-and-sets", history, |one| {
+            one.f == Function::Cas
+        });
+        vec![swaps, Situation::of_races(history)]
     }
 }

@@ -19,6 +19,7 @@ use crate::common::{self, ValueGenerator, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::rows::{self, ROWS, part, row, transaction};
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
@@ -96,5 +97,13 @@ impl Workload for CommitWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 5), (Function::Txn, 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_successes(
+            "committed transactions",
+            history,
+            |one| one.f == Function::Txn,
+        )]
     }
 }

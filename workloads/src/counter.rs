@@ -18,6 +18,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
@@ -133,5 +134,9 @@ impl Workload for CounterWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 10), (Function::Increment, 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_races(history)]
     }
 }

@@ -288,7 +288,14 @@ fn a_replica_that_is_behind_is_a_violation_only_if_the_final_reads_ended() {
 fn transactions_are_not_valid_if_only_the_readers_commit() {
     for name in ["bank", "txn-register", "long-fork"] {
         let mut run = Run::of(name, 0);
-        assert_eq!(run.workload.coverage_gap(&run.history), None, "{name}");
+        let gap = |run: &Run| {
+            run.workload
+                .situations(&run.history)
+                .swap_remove(0)
+                .gap
+                .map(|gap| gap.kind)
+        };
+        assert_eq!(gap(&run), None, "{name}");
         let main = std::mem::take(&mut run.history.operations);
         for operation in main {
             let call = Call {
@@ -302,7 +309,6 @@ fn transactions_are_not_valid_if_only_the_readers_commit() {
                 run.history.operations[id].completion.outcome = Outcome::Fail;
             }
         }
-        let gap = run.workload.coverage_gap(&run.history).map(|gap| gap.kind);
-        assert_eq!(gap, Some(GapKind::TooFewOperations), "{name}");
+        assert_eq!(gap(&run), Some(GapKind::TooFewOperations), "{name}");
     }
 }

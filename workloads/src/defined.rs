@@ -7,6 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, ValueGenerator};
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
@@ -87,5 +88,10 @@ impl Workload for DefinedWorkload {
         let finals = self.finals.iter().map(|f| (f.clone(), 1));
         let each = finals.chain(self.operations.iter().map(|f| (f.clone(), MIN_SUCCESSES)));
         common::minimum(&each.collect::<Vec<_>>())
+    }
+
+    fn situations(&self, _history: &History) -> Vec<Situation> {
+        // Only the file's own checker knows what matters, and it can return unknown.
+        Vec::new()
     }
 }

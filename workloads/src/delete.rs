@@ -22,6 +22,7 @@ use crate::common::{self, FINAL_KEYS, ValueGenerator};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::register::check_registers;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
@@ -107,6 +108,10 @@ impl Workload for DeleteWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 10), (Function::Write, 10), (Function::Delete, 5)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_reads(history)]
     }
 }
 

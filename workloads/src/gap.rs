@@ -44,6 +44,8 @@ pub enum GapKind {
     TooFewOperations,
     /// Too few operations succeeded while faults of one kind were active.
     TooFewOperationsDuringFault,
+    /// The clients never tried something that the workload depends on, such as contending updates.
+    NotTried,
     /// Responses could not be interpreted.
     UnreadableResponses,
     /// The time limit left no room for a requested fault.
@@ -58,6 +60,8 @@ pub enum GapKind {
     IncompleteUpgrade,
     /// The faults did not make the cluster fail over.
     NoFailover,
+    /// A failover took far longer than the system file says.
+    LateFailover,
     /// Faults had to hit the leader, but none could be inferred.
     NoLeader,
     /// The run does not show whether a node or the cluster recovers.

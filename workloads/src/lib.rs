@@ -50,6 +50,7 @@ pub mod register;
 pub mod scan;
 pub mod set;
 mod signature;
+mod situation;
 pub mod table;
 pub mod transactions;
 pub mod transfers;
@@ -69,7 +70,8 @@ pub use named::{Messaging, NamedWorkload, Needs};
 pub use options::Options;
 pub use perjury_checker::anomaly::{Anomaly, AnomalyKind};
 pub use signature::{crash_position, crash_signature, signature_of, signature_of_report};
+pub use situation::Situation;
 pub use workload::{
     Call, Coverage, CrashStateCounts, Failovers, FailpointCounts, FaultCounts, MAX_ROUND, MinimumCoverage,
-    OutcomeCounts, Rounds, Steps, Updates, Workload, is_write,
+    OutcomeCounts, ReducedLoad, Rounds, Steps, Updates, Workload, is_write,
 };

@@ -13,6 +13,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, ValueGenerator};
 use crate::guarantees::{Properties, Property};
 use crate::options::Options;
+use crate::situation::{Claim, Situation};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 pub use perjury_checker::messaging::locks::{ACQUIRE, RELEASE};
@@ -163,5 +164,17 @@ impl Workload for LockWorkload {
     fn minimum_coverage(&self) -> MinimumCoverage {
         // A rejected acquire counts as a success, but only a grant is followed by a release.
         common::minimum(&[(ACQUIRE.into(), 10), (RELEASE.into(), 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        let named = |f| history.operations.iter().filter(move |one| one.f.name() == f);
+        let releases = named(RELEASE).filter(|one| one.completion.outcome == Outcome::Ok);
+        let ends = BTreeMap::from_iter(releases.map(|one| (&one.argument, one.returned())));
+        let claims = named(ACQUIRE).map(|acquire| {
+            let mut claim = Claim::of(acquire, &acquire.key);
+            claim.span.end = ends.get(&acquire.argument).copied().unwrap_or(claim.span.end);
+            claim
+        });
+        vec![Situation::of_claims(claims, |_| true).contended(1, "")]
     }
 }

@@ -15,10 +15,10 @@ use perjury_checker::{Function, History, Key, Value};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::Gap;
 use crate::common::{self, chance_percent};
 use crate::options::Options;
-use crate::transactions::{missing_commits, step, transaction_call};
+use crate::situation::Situation;
+use crate::transactions::{commits, step, transaction_call};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS_PER_GROUP: usize = 3;
@@ -132,11 +132,11 @@ impl Workload for LongFork {
         Some(Box::new(Online::at(self.isolation)))
     }
 
-    fn coverage_gap(&self, history: &History) -> Option<Gap> {
-        missing_commits(history)
-    }
-
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Txn, 20)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        commits(history)
     }
 }

@@ -16,6 +16,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
@@ -77,5 +78,13 @@ impl Workload for OnceWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 10), (Function::Cas, 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_successes(
+            "successful compare-and-sets",
+            history,
+            |one| one.f == Function::Cas,
+        )]
     }
 }

@@ -18,6 +18,7 @@ use crate::common::{self, ValueGenerator, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::rows::{self, part, row, transaction};
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
@@ -92,5 +93,13 @@ impl Workload for OrdersWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Txn, 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_successes(
+            "committed transactions",
+            history,
+            |one| one.f == Function::Txn,
+        )]
     }
 }

@@ -20,6 +20,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const SHARED_KEYS: usize = 2;
@@ -269,6 +270,10 @@ impl Workload for ProbeWorkload {
             ProbeWrite::Write => Function::Write,
         };
         common::minimum(&[(Function::Read, 10), (write, 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_reads(history)]
     }
 }
 

@@ -22,6 +22,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, FINAL_KEYS, ValueGenerator, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
@@ -96,6 +97,10 @@ impl Workload for RegisterWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Read, 10), (Function::Write, 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_reads(history)]
     }
 }
 

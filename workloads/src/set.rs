@@ -19,6 +19,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, ValueGenerator, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
+use crate::situation::{Situation, writes};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 3;
@@ -131,5 +132,13 @@ impl Workload for SetWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Add, 10), (Function::Read, 1)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        // One client still shows whether writes are durable.
+        vec![
+            Situation::of_reads(history),
+            Situation::of_contention(history, writes),
+        ]
     }
 }

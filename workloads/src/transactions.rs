@@ -23,6 +23,7 @@ use crate::common::{self, ValueGenerator, chance_percent};
 pub(crate) use crate::common::{step, transaction_call};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 use crate::{Gap, GapKind, scan};
 
@@ -103,9 +104,9 @@ pub(crate) fn steps_named<'a>(
         })
 }
 
-/// The gap if too few readers or writers committed. Both count as `txn`, so either alone could reach the minimum coverage.
-pub(crate) fn missing_commits(history: &History) -> Option<Gap> {
-    let shortfall = |(verb, is_read): (&str, bool)| {
+/// The writers and readers that committed, and contention. All count as `txn`, so one kind alone could reach the minimum coverage.
+pub(crate) fn commits(history: &History) -> Vec<Situation> {
+    let committed = |verb: &str, is_read: bool| {
         let has_step = |transaction: &&Operation| {
             let reads = steps_named("r", &transaction.argument).count();
             if is_read {
@@ -117,12 +118,18 @@ pub(crate) fn missing_commits(history: &History) -> Option<Gap> {
         let invoked = history.operations.iter().filter(has_step);
         let committed = invoked.clone().filter(|one| common::is_ok(one)).count();
         let invoked = invoked.count();
-        (committed < invoked.clamp(1, MIN_COMMITS)).then(|| {
-            let message = format!("only {committed} of {invoked} transactions that {verb} committed");
-            Gap::new(GapKind::TooFewOperations, message)
-        })
+        let message = format!("only {committed} of {invoked} transactions that {verb} committed");
+        Situation {
+            gap: (committed < invoked.clamp(1, MIN_COMMITS))
+                .then(|| Gap::new(GapKind::TooFewOperations, message)),
+            ..Situation::new(format!("committed transactions that {verb}"), committed)
+        }
     };
-    [("write", false), ("read", true)].into_iter().find_map(shortfall)
+    vec![
+        committed("write", false),
+        committed("read", true),
+        Situation::of_races(history),
+    ]
 }
 
 /// Reads all keys, `KEYS_AT_ONCE` per transaction.
@@ -218,10 +225,6 @@ impl Workload for TransactionsWorkload {
         (self.deletes == 0).then(|| Box::new(Online::at(self.isolation)) as Box<dyn Watch>)
     }
 
-    fn coverage_gap(&self, history: &History) -> Option<Gap> {
-        missing_commits(history)
-    }
-
     fn detects_holes(&self) -> bool {
         // A lost update looks like a hole.
         self.deletes == 0
@@ -231,5 +234,9 @@ impl Workload for TransactionsWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Txn, 20)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        commits(history)
     }
 }

@@ -17,6 +17,7 @@ use crate::common::{self, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
 use crate::rows::{self, ROWS, part, row, transaction};
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const KEYS: usize = 2;
@@ -109,5 +110,13 @@ impl Workload for TransfersWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Txn, 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_successes(
+            "committed transactions",
+            history,
+            |one| one.f == Function::Txn,
+        )]
     }
 }

@@ -14,6 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, chance_percent};
 use crate::options::Options;
 use crate::probe::ProbeWorkload;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const LISTS_PERCENT: u32 = 10;
@@ -122,5 +123,9 @@ impl Workload for ViewWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         self.probe.minimum_coverage()
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        self.probe.situations(history)
     }
 }

@@ -10,6 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use crate::gap::{Gap, GapKind};
+use crate::situation::Situation;
 
 /// An operation for a client to invoke.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -233,10 +234,8 @@ pub trait Workload: Send {
     /// The number of successful operations that a valid verdict requires.
     fn minimum_coverage(&self) -> MinimumCoverage;
 
-    /// What else the history lacks for a valid verdict, if counts by function cannot express it.
-    fn coverage_gap(&self, _history: &History) -> Option<Gap> {
-        None
-    }
+    /// The situations without which a history proves nothing, each with its count. The first that is too rare is a coverage gap.
+    fn situations(&self, history: &History) -> Vec<Situation>;
 }
 
 /// The coverage that a valid verdict requires.
@@ -279,6 +278,15 @@ pub struct Coverage {
     /// For a run with crash states: how many were checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash_states: Option<CrashStateCounts>,
+    /// How often the run had each situation that its workload depends on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub situations: BTreeMap<String, u64>,
+    /// Set if the healthy store could not serve the default load.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reduced_load: Option<ReducedLoad>,
+    /// The responses that only the system file's `ok` made indeterminate: their number, and the most frequent one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejected_by_ok: Option<(u64, String)>,
     /// The coverage gaps, one sentence each; empty if coverage is sufficient.
     pub missing: Vec<String>,
     /// The kind of each gap, in the same order. Runs of earlier versions have none.
@@ -298,6 +306,13 @@ impl Coverage {
         }
     }
 
+    /// Records situations, and the gap of the first that is too rare. That often explains the later ones.
+    pub fn add_situations(&mut self, situations: Vec<Situation>) {
+        self.add_gaps(situations.iter().find_map(|one| one.gap.clone()));
+        self.situations
+            .extend(situations.into_iter().map(|one| (one.name, one.count)));
+    }
+
     /// Removes the first gap of a kind, if there is one.
     pub fn remove_gap(&mut self, kind: GapKind) {
         let mut gaps = self.gap_kinds.iter().zip(&self.missing);
@@ -305,6 +320,27 @@ impl Coverage {
             self.gap_kinds.remove(index);
             self.missing.remove(index);
         }
+    }
+}
+
+/// The options that replaced the default load.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReducedLoad {
+    /// The number of clients, if it was reduced.
+    pub concurrency: Option<u32>,
+    /// The operations per second, likewise.
+    pub rate: Option<u32>,
+}
+
+impl std::fmt::Display for ReducedLoad {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let options = [("concurrency", self.concurrency), ("rate", self.rate)].into_iter();
+        let given = Vec::from_iter(options.filter_map(|(name, value)| Some(format!("--{name} {}", value?))));
+        write!(
+            f,
+            "the store could not serve the default load without a fault, so the test went on with {}",
+            given.join(" ")
+        )
     }
 }
 

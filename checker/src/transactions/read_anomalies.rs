@@ -29,7 +29,16 @@ pub(super) fn explain_read_anomaly(analysis: &Analysis, read_anomaly: &ReadAnoma
             describe_version_cycle(&mut builder, key, &analysis.circles[value as usize])
         }
         Anomaly::IncompatibleOrder => {
-            let [one, other] = [reader, other].map(|number| describe_read(&mut builder, key, NONE, number));
+            let [one, other] = match incompatible_reads(&builder, key, [reader, other]) {
+                Some(reads) => reads.map(|(number, step)| {
+                    format!(
+                        "{} {}",
+                        builder.name(number),
+                        describe_step(&mut builder, number, step)
+                    )
+                }),
+                None => [reader, other].map(|number| describe_read(&mut builder, key, NONE, number)),
+            };
             format!("{one}, and {other}: neither list is a prefix of the other")
         }
         _ => {
@@ -62,6 +71,30 @@ pub(super) fn explain_read_anomaly(analysis: &Analysis, read_anomaly: &ReadAnoma
         }
     };
     builder.finish(anomaly, Order::Free, Vec::new(), conclusion)
+}
+
+/// A read of each transaction, such that neither list is a prefix of the other. A transaction may read a key several times.
+fn incompatible_reads(builder: &EvidenceBuilder, key: u32, readers: [u32; 2]) -> Option<[(u32, MicroOp); 2]> {
+    let chains = &builder.analysis.transactions.keys[key as usize].chains;
+    let [first, second] = readers.map(|number| {
+        let steps = (number != NONE)
+            .then(|| steps_with(builder, number, key))
+            .into_iter()
+            .flatten();
+        Vec::from_iter(steps.rev().filter_map(|step| match step {
+            MicroOp::Read {
+                chain,
+                len: len @ 1..,
+                ..
+            } => Some(((number, step), &chains[chain as usize][..len as usize])),
+            _ => None,
+        }))
+    });
+    let mut pairs = first
+        .iter()
+        .flat_map(|one| second.iter().map(move |other| (one, other)));
+    let (one, other) = pairs.find(|((_, a), (_, b))| !a.starts_with(b) && !b.starts_with(a))?;
+    Some([one.0, other.0])
 }
 
 /// Describes the transaction's last read of `key` that contains `value` (any, if `NONE`): `T1 read x = [1, 2]`.

@@ -70,7 +70,7 @@ impl EarlyWarning {
                 let on = key.as_ref().map(|key| format!(" on {key}")).unwrap_or_default();
                 let next = if self.ends_test {
                     runner.end_early(MIN_MAIN_MS);
-                    "the test may end early, after a failover"
+                    "the test may end early"
                 } else {
                     "--stop-on-violation would end the test here"
                 };

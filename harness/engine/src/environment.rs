@@ -259,6 +259,9 @@ impl<'a> RunContext<'a> {
                     let _ = watcher.send(zero.into());
                 }
                 runner.step(now, input, actions);
+                if let Some(note) = runner.take_load_note() {
+                    events.note(format_args!("{:>7.2} s  {note}", now as f64 / 1e9));
+                }
                 for action in &mut actions[earlier..] {
                     match action {
                         Action::Wake(at_ns) => *at_ns = at_ns.saturating_sub(start_ns),

@@ -215,6 +215,9 @@ fn resolve(spec: &TestSpec, record: &TestRecord) -> TestSpec {
         nodes: Some(record.nodes),
         time_limit: spec.time_limit.or(default_limit),
         recovery_limit: Some(Duration::from_millis(record.recovery_limit_ms)),
+        default_load: Some(spec.default_load)
+            .filter(|_| record.system_file.is_some() && spec.crash_states.is_none())
+            .unwrap_or_default(),
         tried_failpoints: Default::default(),
         earlier_crashes: Default::default(),
         ..spec.clone()

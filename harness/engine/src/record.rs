@@ -25,6 +25,7 @@ pub fn begin(seed: u64) -> TestRecord {
 pub fn renew(record: &mut TestRecord) {
     let new = begin(record.seed);
     (record.id, record.started_at, record.version) = (new.id, new.started_at, new.version);
+    record.initial_concurrency = None;
 }
 
 /// The record for an external history, checked against `model` if one is given.

@@ -4,7 +4,7 @@ use perjury_checker::words::join_with_and;
 use perjury_results::{RunOutcome, RunStore, RunWriter, TestRecord};
 use perjury_runner::{HarnessError, HarnessErrorKind, Notice};
 use perjury_runtime::Instant;
-use perjury_workloads::{Gap, GapKind};
+use perjury_workloads::{Gap, GapKind, ReducedLoad};
 
 use crate::crash_states;
 use crate::early_warning::EarlyWarning;
@@ -142,6 +142,7 @@ fn run_cluster(
         {
             record.plan.set_points(fault.id, &fault.effect.points);
         }
+        store_final_load(record, ran.finished.coverage.reduced_load);
         if let Some(file) = &mut record.system_file {
             file.version = ran.system_version.take();
         }
@@ -152,4 +153,19 @@ fn run_cluster(
         .harness_errors
         .extend(unwritten.map(|message| HarnessError::new(HarnessErrorKind::Storage, message)));
     Ok(ran)
+}
+
+/// Makes the load with which a run ended that of its record, so that reruns, replays and shrinking begin with it.
+fn store_final_load(record: &mut TestRecord, reduced: Option<ReducedLoad>) {
+    let Some(mut spec) = TestSpec::of_record(record).filter(|spec| !spec.default_load.is_none()) else {
+        return;
+    };
+    let ReducedLoad { concurrency, rate } = reduced.unwrap_or_default();
+    if let Some(clients) = concurrency {
+        record.initial_concurrency = Some(record.concurrency);
+        (spec.concurrency, record.concurrency) = (clients.into(), clients as usize);
+    }
+    spec.rate = rate.map_or(spec.rate, f64::from);
+    (record.rate, spec.default_load) = (spec.rate, Default::default());
+    spec.store_in(record);
 }

@@ -2,19 +2,24 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Arc;
 
 use perjury_checker::{Operation, Outcome, Value};
+use perjury_nemesis::paced::DWELL_MS;
 use perjury_nemesis::{Link, Node, ResolvedFault};
-use perjury_verdict::{Failure, Outage};
+use perjury_verdict::{Failure, LateFailover, Outage};
 use perjury_workloads::Updates;
 
 use crate::checkpoint::begins_fault;
 use crate::finished::FinishedTest;
-use crate::options::MS;
+use crate::options::{Failover, MS};
 use crate::step::{DRIVER_TIMEOUT, FaultRecord, Phase};
 
 /// An outage is proven only if its attempts follow each other at least this closely.
 const MAX_UNTRIED_NS: u64 = 1_000 * MS;
+
+/// Without a declared limit, an outage of this length is worth a hint.
+const LONG_OUTAGE_NS: u64 = 5_000 * MS;
 
 /// A write, from its invocation to its completion.
 #[derive(Clone)]
@@ -23,8 +28,19 @@ struct Attempt {
     succeeded: bool,
     /// Whether a lock's holder explains its failure. Such a response neither ends an outage nor proves one.
     met_holder: bool,
-    /// Whether its failure says something about the majority: the driver reported it, and no fault hit its nodes.
-    is_evidence: bool,
+    evidence: Evidence,
+}
+
+/// For how long an attempt shows that the majority accepted no write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Evidence {
+    /// The driver did not report it, or a fault hit its first node.
+    None,
+    /// A healthy node sent it on to one that a fault hit.
+    AtStart,
+    /// A fault hit other nodes. It may have been forwarded to one of those, and wait there while new writes would succeed.
+    AtFirst,
+    Throughout,
 }
 
 type FaultPeriod<'a> = (Range<u64>, &'a FaultRecord);
@@ -47,43 +63,78 @@ impl FinishedTest {
         let faults = self.fault_periods();
         let periods = Vec::from_iter(faults.iter().map(|(period, _)| period.clone()));
         let connected = connected_periods(&faults, &self.cluster.roles, from..until);
-        let mut attempts = self.write_attempts(&faults);
+        let attempts = self.write_attempts(&faults);
         let mut missed = self.availability.missed_failovers.clone();
         // Other faults may have taken the majority away meanwhile.
         missed.retain(|missed| {
             let fault = faults.iter().filter(|(_, record)| record.id == missed.fault);
             let periods: Vec<_> = fault.map(|(period, _)| period.clone()).collect();
             longest_overlap(&periods, &connected)
-                .is_some_and(|time| time.lasted_ns >= self.cluster.failover_ms * MS)
+                .is_some_and(|time| time.lasted_ns >= self.cluster.failover.assumed_ms() * MS)
         });
         let unexplained: Vec<_> = attempts.iter().filter(|one| !one.met_holder).cloned().collect();
         let longest = longest_overlap(&periods_without_success(&unexplained, u64::MAX), &connected);
+        // The harness may have caused an outage with a load that it then reduced.
+        let fitted = connected_periods(
+            &faults,
+            &self.cluster.roles,
+            self.cluster.fits_since_ns.unwrap_or(from)..until,
+        );
+        let late_failover = self.late_failover(&attempts, &faults, &fitted);
+        let restarts = faults.iter().filter(|(_, record)| {
+            record.fault.properties().stops_node && !record.fault.properties().pauses_node
+        });
+        let restarts = Vec::from_iter(restarts.map(|(period, _)| period.end));
+        let availability = &mut self.availability;
         (
-            self.availability.missed_failovers,
-            self.availability.longest_outage,
-        ) = (missed, longest);
-        self.count_quiet_operations(&periods);
+            availability.missed_failovers,
+            availability.longest_outage,
+            availability.late_failover,
+        ) = (missed, longest, late_failover);
+        self.count_quiet_operations(&periods, &restarts);
 
         let Some(limit_ms) = self.cluster.max_outage_ms else {
+            let is_expected = self.cluster.failover != Failover::Unknown && self.test.nodes > 1;
+            let outage = longest_overlap(&periods_without_success(&unexplained, u64::MAX), &fitted);
+            self.availability.undeclared_outage = outage.filter(|outage| {
+                self.cluster.takes_max_outage && !is_expected && outage.lasted_ns >= LONG_OUTAGE_NS
+            });
             return;
         };
         let limit_ns = limit_ms.saturating_mul(MS);
         let Some(outage) = longest.filter(|outage| outage.lasted_ns > limit_ns) else {
             return;
         };
-        for attempt in &mut attempts {
-            attempt.succeeded |= attempt.met_holder;
-        }
-        attempts.retain(|attempt| attempt.succeeded || attempt.is_evidence);
-        // A write that waited for a fault's node to come back shows nothing about the others.
-        for attempt in attempts.iter_mut().filter(|attempt| !attempt.is_evidence) {
-            attempt.during.start = attempt.during.end;
-        }
-        let proven = periods_without_success(&attempts, MAX_UNTRIED_NS.min(limit_ns / 2));
-        let proven = longest_overlap(&proven, &connected).filter(|outage| outage.lasted_ns > limit_ns);
+        let proven = prove_outage(&attempts, &fitted, limit_ns);
         self.is_outage_proven = proven.is_some();
         let outage = proven.unwrap_or(outage);
         self.failures.push(Failure::Outage { outage, limit_ms });
+    }
+
+    /// An outage during one fault that took nearly all of the time that a plan waits for the declared failover.
+    fn late_failover(
+        &self,
+        attempts: &[Attempt],
+        faults: &[FaultPeriod<'_>],
+        connected: &[Range<u64>],
+    ) -> Option<LateFailover> {
+        let Failover::WithinMs(declared_ms) = self.cluster.failover else {
+            return None;
+        };
+        let isolating = faults
+            .iter()
+            .filter(|(_, record)| !record.fault.isolated_nodes(self.test.nodes).is_empty());
+        let periods = Vec::from_iter(isolating.map(|(period, _)| period.clone()));
+        let limit_ms = self.cluster.failover.wait_limit_ms(false) - DWELL_MS / 2;
+        let outage = prove_outage(
+            attempts,
+            &Vec::from_iter(overlaps(&periods, connected)),
+            limit_ms.saturating_mul(MS),
+        );
+        Some(LateFailover {
+            outage: outage.filter(|_| self.cluster.takes_max_outage)?,
+            declared_ms,
+        })
     }
 
     /// Each fault from the start of its injection, since a slow or failed one may act before it is reported.
@@ -105,8 +156,10 @@ impl FinishedTest {
 
     /// The writes, in the order of their completion.
     fn write_attempts(&self, faults: &[FaultPeriod<'_>]) -> Vec<Attempt> {
-        // Only a guarantee needs to know which attempts are evidence.
-        let faults = faults.iter().filter(|_| self.cluster.max_outage_ms.is_some());
+        // Only a declared limit needs to know which attempts are evidence.
+        let has_limit =
+            self.cluster.max_outage_ms.is_some() || matches!(self.cluster.failover, Failover::WithinMs(_));
+        let faults = faults.iter().filter(|_| has_limit);
         let hit: Vec<_> = faults
             .map(|(period, record)| (period, hit_nodes(&record.fault, self.test.nodes)))
             .collect();
@@ -119,19 +172,24 @@ impl FinishedTest {
         let attempts = writes.map(|write| {
             let completion = &write.completion;
             let during = write.invoked.time..completion.at.unwrap_or(write.invoked).time;
-            let mut nodes = [&write.node, &completion.node]
-                .into_iter()
-                .flatten()
-                .filter_map(|name| name.parse::<Node>().ok());
-            let was_hit = |node| {
-                hit.iter().any(|(period, hit)| {
-                    period.start <= during.end && during.start <= period.end && hit.contains(&node)
-                })
+            let active = hit
+                .iter()
+                .filter(|(period, _)| period.start <= during.end && during.start <= period.end);
+            let was_hit = |name: &Option<Arc<str>>| {
+                let node = name.as_ref().and_then(|name| name.parse::<Node>().ok());
+                node.is_some_and(|node| active.clone().any(|(_, hit)| hit.contains(&node)))
+            };
+            let evidence = match completion.error.as_deref() {
+                Some(DRIVER_TIMEOUT) => Evidence::None,
+                _ if was_hit(&write.node) => Evidence::None,
+                _ if was_hit(&completion.node) => Evidence::AtStart,
+                _ if active.clone().any(|(_, hit)| !hit.is_empty()) => Evidence::AtFirst,
+                _ => Evidence::Throughout,
             };
             Attempt {
                 succeeded: completion.outcome == Outcome::Ok,
                 met_holder: write.precondition_failed(),
-                is_evidence: completion.error.as_deref() != Some(DRIVER_TIMEOUT) && !nodes.any(was_hit),
+                evidence,
                 during,
             }
         });
@@ -148,14 +206,14 @@ impl FinishedTest {
                     during: end..end,
                     succeeded: true,
                     met_holder: false,
-                    is_evidence: false,
+                    evidence: Evidence::None,
                 });
             }
             attempts.push(Attempt {
                 during,
                 succeeded: false,
                 met_holder: false,
-                is_evidence: true,
+                evidence: Evidence::Throughout,
             });
         }
         attempts
@@ -190,18 +248,46 @@ fn hit_nodes(fault: &ResolvedFault, nodes: u16) -> BTreeSet<Node> {
         .unwrap_or_else(|| fault.isolated_nodes(nodes))
 }
 
-fn longest_overlap(periods: &[Range<u64>], connected: &[Range<u64>]) -> Option<Outage> {
-    let overlaps = periods.iter().flat_map(|period| {
-        connected
+/// The longest outage within `periods` that exceeds a limit, and in which healthy nodes kept failing writes.
+fn prove_outage(attempts: &[Attempt], periods: &[Range<u64>], limit_ns: u64) -> Option<Outage> {
+    let parts = attempts.iter().flat_map(|attempt| {
+        let (Range { start, end }, succeeded) =
+            (attempt.during.clone(), attempt.succeeded || attempt.met_holder);
+        let failing = match attempt.evidence {
+            Evidence::None => None,
+            Evidence::AtStart => Some(start..start),
+            Evidence::AtFirst => Some(start..end.min(start.saturating_add(limit_ns / 2))),
+            Evidence::Throughout => Some(start..end),
+        };
+        let parts = [(failing, false), (succeeded.then_some(end..end), true)].into_iter();
+        parts.filter_map(|(during, succeeded)| {
+            Some(Attempt {
+                during: during?,
+                succeeded,
+                ..*attempt
+            })
+        })
+    });
+    let mut parts = Vec::from_iter(parts);
+    parts.sort_by_key(|part| part.during.end);
+    let proven = periods_without_success(&parts, MAX_UNTRIED_NS.min(limit_ns / 2));
+    longest_overlap(&proven, periods).filter(|outage| outage.lasted_ns > limit_ns)
+}
+
+fn overlaps(periods: &[Range<u64>], others: &[Range<u64>]) -> impl Iterator<Item = Range<u64>> {
+    let all = periods.iter().flat_map(|period| {
+        others
             .iter()
             .map(|other| period.start.max(other.start)..period.end.min(other.end))
     });
-    let outages = overlaps
-        .filter(|overlap| !overlap.is_empty())
-        .map(|overlap| Outage {
-            at: overlap.start,
-            lasted_ns: overlap.end - overlap.start,
-        });
+    all.filter(|overlap| !overlap.is_empty())
+}
+
+fn longest_overlap(periods: &[Range<u64>], connected: &[Range<u64>]) -> Option<Outage> {
+    let outages = overlaps(periods, connected).map(|overlap| Outage {
+        at: overlap.start,
+        lasted_ns: overlap.end - overlap.start,
+    });
     outages.max_by_key(|outage| outage.lasted_ns)
 }
 

@@ -5,13 +5,18 @@ use std::sync::Arc;
 
 use perjury_checker::{Function, Operation, Outcome};
 use perjury_nemesis::{Link, ResolvedFault, kinds};
+use perjury_verdict::requests::{Ending, Exchange};
 use perjury_workloads::{Coverage, FaultCounts, Gap, GapKind, MinimumCoverage, OutcomeCounts};
 
+use crate::faults::Stop;
 use crate::step::{ClusterView, FaultRecord};
 
 /// The total duration of one kind of fault from which an operation must succeed during it. In less time, every client may
 /// be waiting for the old leader or an election.
 const OPPORTUNITY_NS: u64 = 4_000_000_000;
+
+/// A process takes a moment to stop, in which it may serve fewer requests than this.
+const MIN_SERVED_WHILE_STOPPED: u64 = 5;
 
 /// The number of active faults of one kind, and the event since which at least one was active.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,6 +40,8 @@ struct FunctionTally {
 pub(crate) struct CoverageCounter {
     rows: Vec<FunctionTally>,
     active: Vec<FaultsInForce>,
+    /// By kind of fault: the requests that stopped nodes seemed to serve, or `None` once a request has met such a fault.
+    served_while_stopped: BTreeMap<&'static str, Option<u64>>,
     leader: Option<(perjury_nemesis::Node, u64)>,
     leader_changes: u64,
     requests_to_majority: u64,
@@ -82,6 +89,25 @@ impl CoverageCounter {
                 self.requests_to_minority += 1;
             }
         }
+    }
+
+    pub(crate) fn on_request_at_stopped_node(&mut self, stop: &Stop, exchange: &Exchange) {
+        let served = self.served_while_stopped.entry(stop.kind).or_insert(Some(0));
+        let is_affected = match exchange.is_served() {
+            true => !stop.stops_all && !exchange.is_prompt(),
+            false => exchange.ending == Ending::Info || !exchange.has_response(),
+        };
+        let is_served = exchange.is_served() && stop.spans_request && stop.is_conclusive;
+        *served = served
+            .filter(|_| !is_affected)
+            .map(|count| count + u64::from(is_served));
+    }
+
+    /// Whether the faults of a kind stopped only processes that no request depends on.
+    fn has_missed_the_system(&self, kind: &str) -> bool {
+        self.served_while_stopped
+            .get(kind)
+            .is_some_and(|served| *served >= Some(MIN_SERVED_WHILE_STOPPED))
     }
 
     /// An operation completed.
@@ -159,7 +185,8 @@ impl CoverageCounter {
             let fault_counts: &mut FaultCounts = coverage.faults.entry(record.kind.clone()).or_default();
             if record.injected_at.is_some() {
                 fault_counts.injected += 1;
-                fault_counts.took_effect += u64::from(record.effect.took_effect);
+                fault_counts.took_effect +=
+                    u64::from(record.effect.took_effect && !self.has_missed_the_system(&record.kind));
                 let during = coverage.during.entry(record.kind.clone()).or_default();
                 if let (Some(position), true) = (self.kind_index(&record.kind), during.is_empty()) {
                     for row in self
@@ -175,7 +202,7 @@ impl CoverageCounter {
         let (cut, busy) = cut_links(records);
         coverage.links_cut = cut;
         coverage.links_cut_with_traffic = busy;
-        coverage.add_gaps(find_gaps(&coverage, &self.rows, records, asked, minimum, nodes));
+        coverage.add_gaps(find_gaps(&coverage, self, records, asked, minimum, nodes));
         coverage
     }
 }
@@ -205,7 +232,7 @@ fn cut_links(records: &[FaultRecord]) -> (u64, u64) {
 
 fn find_gaps(
     coverage: &Coverage,
-    rows: &[FunctionTally],
+    counter: &CoverageCounter,
     records: &[FaultRecord],
     asked: &[&'static str],
     minimum: &MinimumCoverage,
@@ -219,7 +246,7 @@ fn find_gaps(
             .get(function)
             .map_or(0, OutcomeCounts::count_succeeded);
         if done < *least {
-            let row = rows.iter().find(|row| row.name == *function && done == 0);
+            let row = counter.rows.iter().find(|row| row.name == *function && done == 0);
             let error = row.and_then(|row| row.last_error.as_ref());
             let error = error
                 .map(|error| format!("; the last error was: {error}"))
@@ -254,7 +281,14 @@ fn find_gaps(
             );
             continue;
         }
-        if fault_counts.took_effect == 0 {
+        if counter.has_missed_the_system(kind) {
+            add(
+                GapKind::FaultWithoutEffect,
+                format!(
+                    "no request depends on the processes that {kind} faults stopped. All were served meanwhile. `start` has to run the system itself, in the foreground"
+                ),
+            );
+        } else if fault_counts.took_effect == 0 {
             add(
                 GapKind::FaultWithoutEffect,
                 format!(

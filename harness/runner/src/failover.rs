@@ -237,6 +237,24 @@ impl FailoverWatch {
         self.active.is_empty()
     }
 
+    /// Whether an active fault isolates or stops this node.
+    pub(crate) fn is_hit(&self, node: Node) -> bool {
+        self.active.values().any(|fault| fault.hit.contains(&node))
+    }
+
+    /// Whether faults isolate or stop some nodes, and leave a majority.
+    pub(crate) fn expects_service(&self) -> bool {
+        let hit = (1..=self.nodes).filter(|node| self.is_hit(Node(*node))).count();
+        hit > 0 && 2 * hit < usize::from(self.nodes)
+    }
+
+    /// Whether the run has shown a leader, so that there can be a failover.
+    pub(crate) fn has_leader(&self) -> bool {
+        self.reports_leader
+            || self.followers_reject
+            || !self.experience.is_leaderless && self.last_leader.or(self.presumed_leader()).is_some()
+    }
+
     /// Handles the response to a client's attempt, which may have been redirected to the operation's node.
     pub(crate) fn on_answer(&mut self, exchange: &Exchange, operation: &OpenOperation, answer: &Answer) {
         let (now_ns, asked, node) = (exchange.last_at, exchange.node, operation.node);
@@ -245,7 +263,7 @@ impl FailoverWatch {
         }
         if exchange.ending != Ending::Ok {
             self.writers.clear();
-            let is_hit = self.active.values().any(|fault| fault.hit.contains(&node));
+            let is_hit = self.is_hit(node);
             // Transactions abort in a healthy cluster too.
             self.experience.disturbed |= is_hit && !matches!(answer, Answer::Failed { .. });
             if let Some(streak) = self.streak.as_mut().filter(|streak| streak.node != node) {
@@ -323,20 +341,18 @@ impl FailoverWatch {
     /// How long a wait may take. One missed failover is enough to report, so later faults wait only as long as one usually takes.
     pub(crate) fn wait_limit_ms(&self, until: Until) -> u64 {
         let full_ms = self.failover.wait_limit_ms(self.reports_leader);
-        if self.availability.missed_failovers.is_empty() || !matches!(until, Until::Reaction(_)) {
+        if !matches!(until, Until::Reaction(_)) {
             return full_ms;
         }
         let usual_ms = match (self.experience.slowest_failover_ns, self.failover) {
+            _ if self.availability.missed_failovers.is_empty() => full_ms,
             (Some(slowest_ns), _) => (2 * slowest_ns / MS).max(DWELL_MS),
             (None, Failover::WithinMs(ms)) => ms,
             (None, _) => UNAIMED_MS,
         };
         // A shorter fault could not show a violation of `max_outage`.
-        full_ms.min(
-            usual_ms
-                .max(self.max_outage_ms.unwrap_or(0))
-                .saturating_add(DWELL_MS),
-        )
+        let outage_ms = self.max_outage_ms.map_or(0, |ms| ms.saturating_add(DWELL_MS));
+        full_ms.min(usual_ms.saturating_add(DWELL_MS)).max(outage_ms)
     }
 
     /// Whether a fault has lasted long enough.

@@ -11,6 +11,7 @@ use perjury_verdict::{FaultRecord, Observations, Summary, decide};
 use perjury_workloads::Workload;
 
 use crate::checkpoint::{Checkpoint, CheckpointSource, CreatedObject};
+use crate::options::Failover;
 
 /// Everything that a test recorded, before the history is checked.
 pub struct FinishedTest {
@@ -91,7 +92,11 @@ impl FinishedTest {
 pub(crate) struct ClusterFacts {
     /// The nodes of each role. A majority of each is needed.
     pub roles: Vec<Vec<Node>>,
-    pub failover_ms: u64,
+    pub failover: Failover,
+    /// Whether a system file could limit the outages of this workload.
+    pub takes_max_outage: bool,
+    /// From when a load was served that the test had reduced.
+    pub fits_since_ns: Option<u64>,
     /// Whether the run continues another one.
     pub is_resumed: bool,
     pub max_outage_ms: Option<u64>,

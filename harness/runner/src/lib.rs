@@ -32,6 +32,7 @@ mod final_reads;
 mod finished;
 mod fresh_keys;
 pub mod leadership;
+mod load_fit;
 mod options;
 mod pacing;
 mod phase_clock;
@@ -50,7 +51,7 @@ pub use checkpoint::{Checkpoint, CreatedObject};
 pub use faults::CRASH_FAULT_ID;
 pub use finished::FinishedTest;
 pub use fresh_keys::trial::VALUES as TRIAL_VALUES;
-pub use options::{External, Failover, Lull, Options, OptionsError, PermittedLoss, Traffic};
+pub use options::{DefaultLoad, External, Failover, Lull, Options, OptionsError, PermittedLoss, Traffic};
 pub use perjury_verdict::{
     Availability, Failure, Fate, HarnessError, HarnessErrorKind, Message, Messages, MissedFailover,
     ObservedFailover, Outage, Recovery, RecoveryEvidence, Summary, exit,

@@ -83,6 +83,22 @@ pub struct Traffic {
     pub deletes: bool,
 }
 
+/// Which load options the user has left at their defaults, so that a test may lower them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DefaultLoad {
+    /// The number of clients.
+    pub concurrency: bool,
+    /// The rate of operations.
+    pub rate: bool,
+}
+
+impl DefaultLoad {
+    /// Whether the user has chosen both.
+    pub fn is_none(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
 /// What a system with prefix durability may lose.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PermittedLoss {
@@ -142,6 +158,12 @@ pub struct External {
     /// How its load varies.
     #[serde(default)]
     pub traffic: Traffic,
+    /// What may be lowered if the healthy store cannot serve it.
+    #[serde(default)]
+    pub default_load: DefaultLoad,
+    /// Whether its clients have one fixed address for all nodes.
+    #[serde(default)]
+    pub has_one_address: bool,
     /// Whether the store is already known to take them.
     #[serde(default)]
     pub skips_key_trial: bool,

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use perjury_nemesis::paced::{Until, Wait};
+use perjury_nemesis::paced::{DWELL_MS, Until, Wait};
 use perjury_nemesis::{ExternalFault, Fault, Plan, PlanStep, StepKind};
 use perjury_workloads::{Gap, GapKind};
 
@@ -29,7 +29,9 @@ pub(crate) struct Pacing {
     differs: bool,
     /// Only if faults wait for an inferred leader.
     leader_wait: Option<LeaderWait>,
-    /// From this time on, a recovery ends the plan, once it has had a failover and every kind of fault.
+    /// The time that the first fault has waited for a load that the store can serve.
+    held_ms: u64,
+    /// From this time on, a recovery ends the plan, once it has had every kind of fault, and a failover if there is a leader.
     pub(crate) early_end_ms: Option<u64>,
 }
 
@@ -47,6 +49,7 @@ pub(crate) struct PlanContext<'a> {
     pub(crate) faults: &'a mut FaultSchedule,
     pub(crate) watch: Option<&'a FailoverWatch>,
     pub(crate) external: Option<&'a External>,
+    pub(crate) holds_faults: bool,
     pub(crate) out: FaultContext<'a>,
 }
 
@@ -71,6 +74,7 @@ impl Pacing {
             differs: !waits.is_empty() || plan.faults().any(|(_, fault)| fault.failpoint().is_some()),
             waits,
             wait_limit_ms: 0,
+            held_ms: 0,
             early_end_ms: None,
             waited_ms: 0,
             waiting: false,
@@ -80,9 +84,9 @@ impl Pacing {
         }
     }
 
-    /// The time that faults have waited for the leader. It extends the main phase, so that the plan still fits.
+    /// The time that faults have waited for the leader or for a lower load. It extends the main phase, so that the plan still fits.
     pub(crate) fn extension_ms(&self) -> u64 {
-        self.leader_wait.as_ref().map_or(0, |wait| wait.total_ms)
+        self.held_ms + self.leader_wait.as_ref().map_or(0, |wait| wait.total_ms)
     }
 
     /// The wait that precedes the step planned for `step_ms`.
@@ -109,9 +113,19 @@ impl Pacing {
     fn ends_early(&self, ended: Wait, plan: &PlanContext<'_>, elapsed_ms: u64) -> bool {
         self.early_end_ms.is_some_and(|at_ms| at_ms <= elapsed_ms)
             && ended.until == Until::Recovery
-            && plan.watch.is_some_and(FailoverWatch::has_failed_over)
+            && plan
+                .watch
+                .is_some_and(|watch| watch.has_failed_over() || !watch.has_leader())
             && plan.faults.missing_upgrades() == 0
             && plan.faults.due_kinds(false) == plan.faults.due_kinds(true)
+    }
+
+    /// After an anomaly, a store without a leader gets no more than the least time to react.
+    fn is_needless(&self, wait: Wait, plan: &PlanContext<'_>, elapsed_ms: u64) -> bool {
+        self.early_end_ms.is_some()
+            && plan.watch.is_some_and(|watch| !watch.has_leader())
+            && elapsed_ms >= wait.at_ms + self.waited_ms + DWELL_MS
+            && plan.faults.is_quiet() != matches!(wait.until, Until::Reaction(_))
     }
 
     /// Whether the plan has not reached its end.
@@ -125,6 +139,11 @@ impl Pacing {
             let step_ms = plan.faults.next_ms();
             let is_due = self.next_ms(step_ms).is_some_and(|at_ms| at_ms <= elapsed_ms);
             match self.wait_before(step_ms) {
+                None if is_due && plan.holds_faults && plan.faults.records().is_empty() => {
+                    self.held_ms += POLL_MS;
+                    self.waited_ms += POLL_MS;
+                    self.differs = true;
+                }
                 None if is_due && plan.faults.awaits_failpoint() => {
                     self.waited_ms = elapsed_ms + POLL_MS - step_ms.unwrap_or_default();
                 }
@@ -137,7 +156,12 @@ impl Pacing {
                     self.waiting = true;
                     self.wait_limit_ms = plan.watch.map_or(0, |watch| watch.wait_limit_ms(wait.until));
                 }
-                Some(wait) if self.waiting && (is_due || plan.has_happened(wait.until)) => {
+                Some(wait)
+                    if self.waiting
+                        && (is_due
+                            || plan.has_happened(wait.until)
+                            || self.is_needless(wait, plan, elapsed_ms)) =>
+                {
                     self.waiting = false;
                     self.waited_ms = elapsed_ms - wait.at_ms;
                     self.waits.pop_front();

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use perjury_checker::{Function, Operation, Outcome};
 use perjury_verdict::{Circumstance, Incident, QuietOperations};
-use perjury_workloads::Updates;
+use perjury_workloads::{Gap, GapKind, Updates};
 
 use crate::availability::has_written;
 use crate::finished::FinishedTest;
@@ -79,15 +79,32 @@ fn find_stop<'h>(
         .filter(|_| own.len().min(served.count()) >= MIN_STREAK)
 }
 
+/// Whether operations like `failed` last succeeded before a restart, and first got its error after that. A quota would be reached at
+/// another time.
+fn stopped_at(
+    operations: &[Operation],
+    restart_ns: u64,
+    failed: &Operation,
+    is_own: impl Fn(&Operation) -> bool,
+) -> bool {
+    let Some(last) = operations.iter().rposition(|one| is_own(one) && is_served(one)) else {
+        return false;
+    };
+    let mut later = operations[last..].iter().filter(|one| is_own(one));
+    operations[last].invoked.time < restart_ns
+        && !later.any(|one| ended(one) < restart_ns && one.completion.error == failed.completion.error)
+}
+
 impl FinishedTest {
-    /// `faults` are the times at which faults were active.
-    pub(crate) fn count_quiet_operations(&mut self, faults: &[Range<u64>]) {
+    /// `faults` are the times at which faults were active, and `restarts` those at which a node was started again.
+    pub(crate) fn count_quiet_operations(&mut self, faults: &[Range<u64>], restarts: &[u64]) {
         let Some((from, until)) = self.began(Phase::Main).zip(self.began(Phase::Heal)) else {
             return;
         };
         if !self.test.is_external || self.test.is_short {
             return;
         }
+        let from = self.cluster.fits_since_ns.unwrap_or(from);
         let (operations, updates) = (&self.history.operations, &self.workload.updates());
         let recoveries = Vec::from_iter(faults.iter().map(|fault| {
             let later = &operations[operations.partition_point(|one| one.invoked.time < fault.end)..];
@@ -121,10 +138,22 @@ impl FinishedTest {
                 .collect(),
         };
         let creates = |one: &Operation| one.f == Function::Write && one.key.as_ref().is_some_and(is_fresh);
-        let full = find_stop(&settled, updates, creates)
-            .map(|last| format!("the last writes of fresh keys failed with {}", error(last)));
-        self.incidents
-            .extend(full.map(|text| Incident::of_request(Circumstance::FullStore, text)));
+        if let Some(last) = find_stop(&settled, updates, creates) {
+            let text = format!("the last writes of fresh keys failed with {}", error(last));
+            if restarts
+                .iter()
+                .any(|at_ns| stopped_at(operations, *at_ns, last, creates))
+            {
+                let message = format!(
+                    "the store has accepted no new key since a restart, although it did before: {text}"
+                );
+                self.coverage
+                    .add_gaps([Gap::new(GapKind::LastingErrors, message)]);
+            } else {
+                self.incidents
+                    .push(Incident::of_request(Circumstance::FullStore, text));
+            }
+        }
         self.quiet_operations = Some(quiet);
     }
 

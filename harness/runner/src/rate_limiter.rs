@@ -1,6 +1,7 @@
 //! Limits the rate of operations.
 
 use perjury_nemesis::stream;
+use perjury_workloads::MAX_ROUND;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -12,6 +13,10 @@ const LATENESS_MS: u64 = 100;
 
 /// When a round that could not begin is tried again, unless a response comes first.
 const ROUND_RETRY_MS: u64 = 50;
+
+/// If calls have to contend, every second turn begins several at first, and later one in this many.
+const CONTENDING_PERIOD: u64 = 16;
+const EARLY_TURNS: u64 = 40;
 
 /// The times at which operations are due.
 pub(crate) struct RateLimiter {
@@ -25,16 +30,22 @@ pub(crate) struct RateLimiter {
     pub(crate) shaper: TrafficShaper,
     /// The operations of the current batch that have not begun.
     batch_left: usize,
+    /// The number of turns so far, if calls have to contend. At an even rate, those to a fast store never overlap.
+    contending_turns: Option<u64>,
     is_idle: bool,
     /// Set while a round is due, but cannot begin.
     retry_ns: Option<u64>,
 }
 
+fn interval_ns(rate: f64) -> Option<u64> {
+    (rate > 0.0).then(|| (1e9 / rate) as u64)
+}
+
 impl RateLimiter {
-    pub(crate) fn new(options: &Options) -> Self {
+    pub(crate) fn new(options: &Options, needs_contention: bool) -> Self {
         let traffic = options.external.as_ref().map(|external| external.traffic);
         RateLimiter {
-            interval_ns: (options.rate > 0.0).then(|| (1e9 / options.rate) as u64),
+            interval_ns: interval_ns(options.rate),
             lateness_ns: LATENESS_MS
                 .max(options.request_timeout_ms / 10)
                 .saturating_mul(MS),
@@ -44,6 +55,7 @@ impl RateLimiter {
             jitter: stream(options.seed, "pace"),
             shaper: TrafficShaper::new(options, traffic.unwrap_or_default()),
             batch_left: 0,
+            contending_turns: (needs_contention && options.concurrency > 1).then_some(0),
             is_idle: false,
             retry_ns: None,
         }
@@ -52,6 +64,10 @@ impl RateLimiter {
     pub(crate) fn start_at(&mut self, now_ns: u64) {
         (self.began_ns, self.due_ns) = (now_ns, now_ns);
         self.shaper.start_at(now_ns);
+    }
+
+    pub(crate) fn set_rate(&mut self, rate: f64) {
+        self.interval_ns = interval_ns(rate);
     }
 
     pub(crate) fn on_failover(&mut self, now_ns: u64) {
@@ -103,6 +119,12 @@ impl RateLimiter {
                 return false;
             }
             self.batch_left = self.shaper.next_batch();
+            if let Some(turn) = &mut self.contending_turns {
+                *turn += 1;
+                if turn.is_multiple_of(if *turn < EARLY_TURNS { 2 } else { CONTENDING_PERIOD }) {
+                    self.batch_left = self.batch_left.max(MAX_ROUND);
+                }
+            }
         }
         self.batch_left -= 1;
         let jittered_ns = interval_ns * self.jitter.random_range(50..=150) / 100;

@@ -2,6 +2,7 @@
 
 use perjury_checker::Key;
 use perjury_nemesis::Node;
+use perjury_workloads::Call;
 
 /// A series has to reach this part of the earlier share of successes.
 const TOLERANCE: f64 = 0.75;
@@ -18,6 +19,8 @@ pub(crate) enum Target {
     Leader,
     /// A node that may reject them, but not with a new server error.
     Follower,
+    /// Any node that serves the call which the request needs, and then the request: a compare-and-set after a write, or a release.
+    Pair,
 }
 
 /// The requests of one function.
@@ -37,6 +40,8 @@ pub(crate) struct Series {
     pub search: Option<(Key, u16)>,
     /// After a refusal: the node that gets the next request, to show whether it would refuse too.
     pub peer: Option<Node>,
+    /// The first call of a pair, once it has succeeded.
+    pub first: Option<Call>,
     pub error: String,
     /// When the next request is due; `None` while one is in flight.
     pub due_ns: Option<u64>,
@@ -57,6 +62,7 @@ impl Series {
             lead: 0.0,
             search: None,
             peer: None,
+            first: None,
             error: String::new(),
             due_ns: Some(0),
             client: 0,
@@ -96,6 +102,14 @@ impl Series {
         self.peer = peers.next().filter(|_| self.target == Target::Node);
         if self.peer.is_none() {
             self.count_at_peer(false);
+        }
+    }
+
+    pub fn count_in_pair(&mut self, call: &Call, has_succeeded: bool, nodes: u16) {
+        self.first = (has_succeeded && call.f.name() != self.f).then(|| call.clone());
+        if self.first.is_none() {
+            (self.served, self.requests) = (self.served + u64::from(has_succeeded), self.requests + 1);
+            self.node = Node(self.node.0 % nodes + 1);
         }
     }
 

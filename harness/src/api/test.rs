@@ -189,13 +189,13 @@ impl Test {
         self
     }
 
-    /// The number of concurrent clients. Default: 10.
+    /// The number of concurrent clients. Default: 10, or fewer if the system cannot serve them.
     pub fn concurrency(mut self, clients: u32) -> Self {
         (self.spec.concurrency, self.chosen.concurrency) = (clients.into(), true);
         self
     }
 
-    /// Operations per second, of all clients together; 0 for no limit. Default: 200.
+    /// Operations per second, of all clients together; 0 for no limit. Default: 200, or less if the system cannot serve that.
     pub fn rate(mut self, per_second: f64) -> Self {
         (self.spec.rate, self.chosen.rate) = (per_second, true);
         self
@@ -266,7 +266,11 @@ impl Test {
     /// # Errors
     /// If the test is invalid or the harness fails. A violation is not an error.
     pub fn run(self) -> Result<Report> {
-        let setup = self.into_setup()?;
+        let (chosen, mut setup) = (self.chosen, self.into_setup()?);
+        setup.spec.default_load = perjury_runner::DefaultLoad {
+            concurrency: !chosen.concurrency,
+            rate: !chosen.rate,
+        };
         let options = RunOptions {
             store: setup.store.clone(),
             check_limit: setup.check_limit,

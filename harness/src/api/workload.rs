@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use perjury_checker::history::final_phase::without_marks;
 use perjury_checker::{Finding, History, Options};
-use perjury_workloads::{Call, MinimumCoverage};
+use perjury_workloads::{Call, MinimumCoverage, Situation};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
@@ -119,5 +119,10 @@ impl perjury_workloads::Workload for SharedWorkload {
             succeeded: self.functions.iter().map(|name| (name.clone(), 1)).collect(),
             during_each_fault: 1,
         }
+    }
+
+    fn situations(&self, _history: &History) -> Vec<Situation> {
+        // Only its own check knows what matters, and that can return unknown.
+        Vec::new()
     }
 }

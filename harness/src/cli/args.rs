@@ -99,12 +99,12 @@ pub struct TestArgs {
     /// in simulation.
     #[arg(long, env = "PERJURY_NODES")]
     pub nodes: Option<NodesArg>,
-    /// Number of concurrent clients. `2n` means two per node.
-    #[arg(long, short, env = "PERJURY_CONCURRENCY", default_value = "10")]
-    pub concurrency: Concurrency,
-    /// Total operations per second. 0 means unlimited.
-    #[arg(long, env = "PERJURY_RATE", default_value = "200", value_parser = rate)]
-    pub rate: f64,
+    /// Number of concurrent clients. `2n` means two per node. Default: 10, or fewer if an external system cannot serve them.
+    #[arg(long, short, env = "PERJURY_CONCURRENCY")]
+    pub concurrency: Option<Concurrency>,
+    /// Total operations per second. 0 means unlimited. Default: 200, or less if an external system cannot serve that.
+    #[arg(long, env = "PERJURY_RATE", value_parser = rate)]
+    pub rate: Option<f64>,
     /// Number of keys in use at a time. The default depends on the workload.
     #[arg(long, visible_alias = "key-count", env = "PERJURY_KEYS", value_parser = clap::value_parser!(u32).range(1..))]
     pub keys: Option<u32>,

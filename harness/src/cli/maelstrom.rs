@@ -48,7 +48,7 @@ pub fn translate_options(args: &mut TestArgs) -> Result<(), CommandError> {
             "--rate 0",
             "idle",
             "true",
-            given.bin.is_some() && args.rate == 0.0,
+            given.bin.is_some() && args.rate == Some(0.0),
         ),
     ];
     settings.extend(

@@ -2,10 +2,11 @@
 
 use perjury_engine::record::checked_name;
 use perjury_engine::repeat::{program_invocation, shell_quote};
-use perjury_engine::{Bundled, Rerun, Target, TestSpec};
+use perjury_engine::{Bundled, Target, TestSpec};
 use perjury_nemesis::Node;
 use perjury_node::testing::{environment_name, setup};
 use perjury_results::TestRecord;
+use perjury_runner::DefaultLoad;
 use perjury_simulator::ReplayCase;
 
 use super::args::{EnvironmentArg, NetworkArg, TestArgs};
@@ -65,25 +66,29 @@ pub fn bundled(args: &TestArgs) -> Bundled {
 
 /// The test that these options ask for.
 pub fn of_args(args: &TestArgs, seed: u64) -> Result<TestSpec, CommandError> {
-    Ok(with_target(
-        args,
-        target(bundled(args), args.maelstrom.as_deref(), args.network)?,
-        seed,
-    ))
+    let target = target(bundled(args), args.maelstrom.as_deref(), args.network)?;
+    let default_load = DefaultLoad {
+        concurrency: args.concurrency.is_none(),
+        rate: args.rate.is_none(),
+    };
+    Ok(TestSpec {
+        default_load,
+        ..with_target(args, target, seed)
+    })
 }
 
 /// The same for a target that is known.
 pub fn with_target(args: &TestArgs, target: Target, seed: u64) -> TestSpec {
+    let defaults = TestSpec::new(target, seed);
     TestSpec {
-        target,
         settings: args.settings.clone(),
         nodes: args.nodes.map(|nodes| nodes.count),
         workload: args.workload.clone(),
         expect: args.expect,
         isolation: args.isolation,
         expected_by: args.expected_by.clone(),
-        concurrency: args.concurrency,
-        rate: args.rate,
+        concurrency: args.concurrency.unwrap_or(defaults.concurrency),
+        rate: args.rate.unwrap_or(defaults.rate),
         keys: args.keys,
         values: args.values,
         txn_length: args.txn.txn_length,
@@ -94,9 +99,7 @@ pub fn with_target(args: &TestArgs, target: Target, seed: u64) -> TestSpec {
         fault_target: args.target.as_ref().and_then(|target| target.class),
         fault_role: args.target.as_ref().and_then(|target| target.role.clone()),
         failpoints: args.failpoints.clone(),
-        tried_failpoints: Default::default(),
         crash_states: args.crash_states,
-        earlier_crashes: Default::default(),
         overlap: args.overlap,
         restart_crashed: args.restart_crashed,
         keep_data_mb: args.keep_data,
@@ -105,9 +108,8 @@ pub fn with_target(args: &TestArgs, target: Target, seed: u64) -> TestSpec {
         request_timeout: args.request_timeout,
         recovery_limit: args.recovery_limit,
         stop_on_violation: args.stop_on_violation,
-        seed,
         name: args.name.clone(),
-        rerun: Rerun::Test,
+        ..defaults
     }
 }
 

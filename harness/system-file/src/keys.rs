@@ -505,6 +505,12 @@ pub(super) const CLIENT: &[Key] = &[
         example: r#""status == 421""#,
     },
     Key {
+        name: "compare_responses",
+        kind: Kind::Boolean,
+        about: "Whether a violation is unknown if it rests on a response of an unusual form. Set it to false if all forms are normal. Default: true.",
+        example: r#"false"#,
+    },
+    Key {
         name: "version",
         kind: Kind::String,
         about: "An expression for the version in a read's response, for operations that use `{{ version }}`.",

@@ -271,6 +271,8 @@ pub struct ClientTable {
     pub ok: Option<Expression>,
     /// Whether the operation definitely failed.
     pub fail: Option<Expression>,
+    /// Whether the file says that all forms of responses are normal.
+    pub skips_comparison: bool,
     /// The version in a read's response.
     pub version: Option<Expression>,
     /// The role that clients send their requests to.

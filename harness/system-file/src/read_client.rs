@@ -70,6 +70,9 @@ impl SystemFileReader<'_> {
                 }
                 "certificate" => clients.certificate = self.read_word(key, item),
                 "insecure" if !operations.contains(&name) => clients.insecure = self.read_flag(key, item),
+                "compare_responses" if !operations.contains(&name) => {
+                    clients.skips_comparison = !self.read_flag(key, item)
+                }
                 "idempotent" if !operations.contains(&name) => {
                     clients.idempotent = self.read_each(key, item, |_, _, word| {
                         idempotent::operation(word, workloads, &modelled)

@@ -99,7 +99,11 @@ impl Requests {
             Self::All => true,
             Self::Reads => is_read && !request.is_probe(),
             Self::Updates => !is_read,
-            Self::Function(f) => request.f == f && !request.is_probe(),
+            // The last locks have keys like that of the probes.
+            Self::Function(f) => {
+                request.f == f
+                    && (!request.is_probe() || matches!(f, "acquire" | "release") && request.key != "probe")
+            }
         }
     }
 }

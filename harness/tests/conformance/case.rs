@@ -513,7 +513,7 @@ impl Case {
             DeleteOfNothingIs404 => is_http && is(&[Cas, Delete, Scan]),
             NonAtomicScans => is(&[Scan]),
             OverlappingFaults => self.has(DefaultTiming),
-            Overloaded => true,
+            Overloaded | DeclaresFormsNormal => true,
             CheckerCrashes => is(&[Rows]),
             ReportsLeader | ShortTerms => self.has(Elections),
             DefaultTiming => self.fault == Fault::GeneratedMix && self.ending == Ending::TimeLimit,

@@ -14,6 +14,9 @@ use crate::state::models::{GUESTS_MODEL, STOCK_MODEL};
 
 pub const NODES: usize = 3;
 
+/// The line that a hint offers for a violation which rests on an unusual response.
+pub const FORMS_ARE_NORMAL: &str = "compare_responses = false";
+
 /// Writes the files into the case's folder, and returns Perjury's command line.
 pub fn write(case: &Case, folder: &Folder) -> io::Result<String> {
     let program = |role| folder.program(role, case.seed);
@@ -251,6 +254,10 @@ fn client_table(case: &Case, driver: &str) -> String {
     }
     if case.has(Habit::RenewsLogin) {
         table += &entry("renew_login", "POST /login");
+    }
+    if case.has(Habit::DeclaresFormsNormal) {
+        table += FORMS_ARE_NORMAL;
+        table += "\n";
     }
     if let Some(rule) = ok_rule(case) {
         table += &entry("ok", &rule);

@@ -118,6 +118,8 @@ pub enum Habit {
     /// The file does not claim that scans are atomic.
     NonAtomicScans,
     SingleNode,
+    /// The file has `compare_responses = false`. A case gets it by following a hint.
+    DeclaresFormsNormal,
     /// The test has `--overlap`.
     OverlappingFaults,
     /// The control node gets a fifth of a processor. Only a simulation has this.

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::case::{Case, Ending, MODEL_OPENING_MS, Workload};
 use crate::files;
-use crate::folder::{Folder, Mode, RUNS};
+use crate::folder::{Folder, Mode, OUTPUT, RUNS};
 use crate::habit::Habit;
 use crate::outcome::{Mistake, Outcome, Scenario, Truth, Verdict};
 use crate::simulation;
@@ -81,6 +81,15 @@ impl Scenario for Case {
             (Truth::Unproven, Verdict::Valid) if is_cut_short => Some(Mistake::MissedViolation),
             // A busy machine may disturb any real run.
             (Truth::Violated, Verdict::Unknown) if !outcome.is_disturbed && mode == Mode::Simulated => {
+                if folder.read(OUTPUT).contains(files::FORMS_ARE_NORMAL) {
+                    let mut case = self.clone();
+                    case.habits.insert(Habit::DeclaresFormsNormal);
+                    // The verdict without the hint still counts for the shares.
+                    return Ok(Outcome {
+                        verdict,
+                        ..case.run(mode)?
+                    });
+                }
                 Some(Mistake::ExcusedViolation)
             }
             (_, Verdict::Valid) if journal.started.len() != self.nodes() => Some(Mistake::MissingNodes),

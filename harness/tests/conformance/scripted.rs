@@ -100,6 +100,7 @@ type Program = dyn Fn(&[String], Stdio) -> io::Result<u8>;
 
 pub struct Scripted {
     pub file: String,
+    pub defaults: &'static str,
     /// They follow the defaults, and so override them.
     pub options: String,
     /// The steps of `--plan`.
@@ -125,6 +126,7 @@ impl Scripted {
     pub fn new(respond: impl Fn(&Call<'_>) -> Response + Send + Sync + 'static) -> Self {
         Scripted {
             file: FILE.to_owned(),
+            defaults: "-t 2s --rate 40 --recovery-limit 4s --seed 1",
             options: String::new(),
             plan: Vec::new(),
             slowdown: 1,
@@ -205,7 +207,7 @@ impl Scripted {
 
     pub fn run(self) -> io::Result<Finished> {
         let mut folder = self.folder()?;
-        let mut line = "test --system store.toml -t 2s --rate 40 --recovery-limit 4s --seed 1".to_owned();
+        let mut line = format!("test --system store.toml {}", self.defaults);
         if !self.plan.is_empty() {
             folder.write("plan.json", json!({"steps": self.plan}).to_string())?;
             line += " --plan plan.json";

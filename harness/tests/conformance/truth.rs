@@ -224,6 +224,8 @@ impl History {
                 usize::MAX
             })
             .filter(|it| step.outcome.as_ref().is_none_or(|outcome| *outcome == it.outcome))
+            // The journal does not distinguish null from any result.
+            .filter(|it| step.f != "read" || step.result.is_some() || it.result.is_null())
             .filter(|it| it.invoked_ns > after_ns && is_equal(&step.result, &it.result))
             .collect();
         matches.sort_by_key(|it| it.completed_ns);

@@ -192,6 +192,9 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
             let changes = words::plural(coverage.leader_changes, "leader change");
             sentence.push_str(&format!("; {changes}"));
         }
+        if let Some(situations) = words::situations(coverage) {
+            sentence.push_str(&format!("; {situations}"));
+        }
         sentence.push('.');
         sentence
     } else {
@@ -203,6 +206,13 @@ fn coverage_row(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
             .collect::<Vec<_>>()
             .join("; ")
     };
+    for limitation in words::limitations(coverage) {
+        sentence = format!(
+            "{}. {}.",
+            sentence.trim_end_matches('.'),
+            words::capitalize(&limitation)
+        );
+    }
     if let Some(search) = &coverage.crash_states {
         let skipped = describe_skipped(search).map(|why| format!("Skipped: {why}"));
         for more in std::iter::once(describe_search(search)).chain(skipped) {
@@ -241,7 +251,7 @@ fn is_recovery_unknown(verdict: &VerdictRecord) -> bool {
 }
 
 fn system(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
-    let problems = headline::system_problems(verdict);
+    let (problems, availability) = (headline::system_problems(verdict), &verdict.availability);
     let recovered = words::recovery(evidence).unwrap_or_else(|| "recovery was not observed".to_owned());
     let (class, mark, word, mut sentence) = if problems.is_empty()
         && verdict.outcome == crate::RunOutcome::HarnessFailed
@@ -258,6 +268,15 @@ fn system(evidence: &Evidence, verdict: &VerdictRecord) -> VerdictRow {
             "?",
             "unknown",
             "No node crashed unexpectedly, but the run does not show that the cluster recovered.".to_owned(),
+        )
+    } else if problems.is_empty()
+        && (availability.undeclared_outage.is_some() || availability.late_failover.is_some())
+    {
+        (
+            "unknown",
+            "!",
+            "outage",
+            format!("No node crashed unexpectedly; {recovered}."),
         )
     } else if problems.is_empty() {
         (

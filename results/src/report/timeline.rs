@@ -231,7 +231,10 @@ fn count_lanes(evidence: &Evidence) -> usize {
         .map(|operation| operation.process)
         .max()
         .map_or(0, |most| most.saturating_add(1));
-    Some(evidence.test.concurrency)
+    evidence
+        .test
+        .initial_concurrency
+        .or(Some(evidence.test.concurrency))
         .filter(|known| *known > 0)
         .unwrap_or(usize::MAX)
         .min(usize::try_from(most).unwrap_or(usize::MAX).max(1))

@@ -12,6 +12,8 @@ const SECOND: u64 = 1_000_000_000;
 
 pub fn availability() -> Availability {
     Availability {
+        late_failover: None,
+        undeclared_outage: None,
         longest_outage: Some(Outage {
             at: SECOND,
             lasted_ns: 41 * SECOND,

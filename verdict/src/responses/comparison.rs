@@ -1,5 +1,8 @@
 //! Finds the unusual forms among those that were taken to mean the same.
 //!
+//! These rules are frozen: only the user knows what a field means. Fix a false positive by deleting an exception or by doubting both
+//! forms, and leave a needless doubt to `compare_responses`.
+//!
 //! The usual form is the one that the history agrees with best, which need not be the most frequent: two followers reject more
 //! requests than their leader serves. Another form is unusual if it differs from that one in a way that the history does not explain.
 
@@ -85,7 +88,7 @@ fn is_blank(group: &Group<'_>) -> bool {
 }
 
 /// Whether a value could be a term, a node's number or a process id. So could a code.
-fn may_be_identity(value: &Json) -> bool {
+pub(super) fn may_be_identity(value: &Json) -> bool {
     *value == VARIES || value.as_i64().or_else(|| value.as_str()?.parse().ok()) > Some(0)
 }
 
@@ -377,14 +380,12 @@ impl<'a> Comparison<'a> {
         if self.with_value(group).iter().any(has) || self.marks_first_writes(difference, group) {
             return true;
         }
-        // A rejection returns no real value, and one that still takes effect looks confirmed. So writes count only for deletes.
+        // A rejection returns no real value, and one that still takes effect looks confirmed. So updates do not count.
         let is_identity = [value, usual.marks.get(path)]
             .into_iter()
             .all(|value| value.is_some_and(may_be_identity));
-        let is_related = |other: &&Group<'_>| match other.form.meaning {
-            Meaning::Value => value.is_some() || other.form.f == group.form.f,
-            Meaning::Done => other.form.f == "delete" && group.form.f == "delete",
-            _ => false,
+        let is_related = |other: &&Group<'_>| {
+            other.form.meaning == Meaning::Value && (value.is_some() || other.form.f == group.form.f)
         };
         let carriers = Vec::from_iter(self.groups.iter().filter(is_related).filter(has));
         let tally = Tally {
@@ -447,18 +448,12 @@ impl<'a> Comparison<'a> {
         }) else {
             return Vec::new();
         };
-        let is_tested = |path: &str| {
-            let mut fields = group.form.tested_fields.iter();
-            fields.any(|name| path.ends_with(&suggestion::field("", name)))
-        };
         let paths = BTreeSet::from_iter(group.marks.keys().chain(usual.marks.keys()));
         let all = paths
             .into_iter()
             .map(|path| (path.as_str(), group.marks.get(path)));
         all.filter(|(path, value)| {
-            usual.marks.get(*path) != *value
-                && !(value.is_some_and(is_unset) && is_tested(path))
-                && !self.is_ordinary((path, *value), group, usual)
+            usual.marks.get(*path) != *value && !self.is_ordinary((path, *value), group, usual)
         })
         .collect()
     }
@@ -470,6 +465,26 @@ impl<'a> Comparison<'a> {
                 |index: &usize| !self.differences(&self.groups[*index], is_alternative).is_empty();
             (0..self.groups.len()).filter(is_unusual).collect()
         })
+    }
+
+    /// Those of both readings, and the usual groups of the frequent ones. If rejections are frequent, the ranking may be wrong.
+    pub fn doubted(&self) -> BTreeSet<usize> {
+        let [likely, other] = self.readings();
+        let mut all = &likely | &other;
+        for group in Vec::from_iter(all.iter().map(|index| &self.groups[*index])) {
+            let peers =
+                (0..self.groups.len()).filter(|index| is_comparable(self.groups[*index].form, group.form));
+            let count = |is_unusual| -> u64 {
+                let chosen = peers
+                    .clone()
+                    .filter(|index| (likely.contains(index) || other.contains(index)) == is_unusual);
+                chosen.map(|index| self.groups[index].count).sum()
+            };
+            if count(true) * FREQUENT >= count(true) + count(false) {
+                all.extend(peers.filter(|index| !self.groups[*index].form.is_declared));
+            }
+        }
+        all
     }
 
     pub fn operations(&self, groups: &BTreeSet<usize>) -> impl Iterator<Item = usize> {
@@ -509,7 +524,8 @@ impl<'a> Comparison<'a> {
         };
         format!(
             "{problem}\nusual ({}): {}\nunusual ({}): {}\n\
-             hint: if the second is normal too, name its values in `ok`. If it is a rejection, {line}",
+             hint: if both are normal, this is a violation; to confirm that, add under [client]:\ncompare_responses = false\n\
+             hint: if the second is a rejection, which is then not checked, {line}",
             plural(usual.count, "time"),
             usual.form,
             plural(example.count, "time"),

@@ -103,9 +103,6 @@ pub struct Form {
     pub rule: String,
     /// Whether the protocol or the system file says so of this body.
     pub is_declared: bool,
-    /// The fields that the file's rules read. That one of them is unset is never unusual.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub tested_fields: Vec<String>,
 }
 
 impl fmt::Display for Form {
@@ -149,6 +146,9 @@ pub struct Responses {
     /// The system file's `ok`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ok: Option<String>,
+    /// Whether the file says that all forms are normal.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub skips_comparison: bool,
 }
 
 /// By operation: 1 more than the index of a form, or 0. It is stored as one string, and not with a line for each.
@@ -193,6 +193,20 @@ impl Responses {
         }
     }
 
+    /// How many responses only the file's `ok` has kept from being checked, and the most frequent one.
+    pub(crate) fn rejected_by_ok(&self) -> Option<(u64, String)> {
+        let is_rejected = |form: &Form| form.rule == "ok" && form.meaning == Meaning::Error && !form.is_error;
+        let rejected = self
+            .forms
+            .iter()
+            .filter(|seen| is_rejected(&seen.form) && seen.count > seen.probes);
+        let example = rejected.clone().max_by_key(|seen| seen.count)?;
+        Some((
+            rejected.map(|seen| seen.count - seen.probes).sum(),
+            example.form.to_string(),
+        ))
+    }
+
     /// The same for a history that ends after this many operations.
     #[must_use]
     pub fn truncated(&self, operations: usize) -> Self {
@@ -215,15 +229,15 @@ impl Responses {
     pub fn check(&self, history: &History, check: &dyn Fn(&History) -> Vec<Classified>) -> Checked {
         let mut findings = check(history);
         let mut doubt = None;
-        if is_invalid(&findings) {
+        if is_invalid(&findings) && !self.skips_comparison {
             let comparison = Comparison::new(self, history);
-            let [likely, other] = comparison.readings();
-            let all = &likely | &other;
+            let ([likely, other], all) = (comparison.readings(), comparison.doubted());
             let check_without = |groups| check(&without_outcomes(history, comparison.operations(groups)));
             match (!all.is_empty()).then(|| check_without(&all)) {
                 Some(remaining) if is_invalid(&remaining) => findings = remaining,
                 Some(_) => {
-                    let is_likely = likely == all || !is_invalid(&check_without(&likely));
+                    let is_likely = other.is_subset(&likely)
+                        || !likely.is_empty() && !is_invalid(&check_without(&likely));
                     let witnesses = findings.iter().flat_map(|finding| &finding.witnesses);
                     let shown = witnesses
                         .flat_map(|witness| &witness.operations)
@@ -254,9 +268,9 @@ impl Responses {
     /// The history in which all operations with unusual responses are indeterminate, if there are any.
     pub fn without_unusual(&self, history: &History) -> Option<History> {
         let comparison = Comparison::new(self, history);
-        let [likely, other] = comparison.readings();
-        let all = &likely | &other;
-        (!all.is_empty()).then(|| without_outcomes(history, comparison.operations(&all)))
+        let all = comparison.doubted();
+        (!all.is_empty() && !self.skips_comparison)
+            .then(|| without_outcomes(history, comparison.operations(&all)))
     }
 
     fn quote(&self, history: &History, finding: &mut Finding) {

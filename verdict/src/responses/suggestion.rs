@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 
-use super::comparison::{Difference, Group, values_of};
+use super::comparison::{Difference, Group, may_be_identity, values_of};
 use super::{DATA, Form, MASK, Meaning, VARIES};
 
 /// The expression that reads a field.
@@ -114,7 +114,13 @@ pub(super) fn condition(
                 .and_then(|_| accept_only(path, &others))
                 .filter(|_| !others.is_empty());
             // A flag or a code is more stable than a message, and a condition that names the successes covers unseen errors.
+            // A list of positive numbers may be that of the terms so far.
             let rank = (
+                general.is_some()
+                    && others
+                        .iter()
+                        .filter_map(|other| other.marks.get(path))
+                        .any(may_be_identity),
                 general.is_none() && !matches!(path, "status" | "code"),
                 depth,
                 value.is_none(),
@@ -146,7 +152,7 @@ pub(super) fn line(example: &Form, ok: Option<&str>, conditions: BTreeSet<String
         return "let `ok` under [client] reject it".to_owned();
     }
     // A lock that is held is no error.
-    if example.f == "acquire" && example.meaning == Meaning::Done && example.tested_fields.is_empty() {
+    if example.f == "acquire" && example.meaning == Meaning::Done && ok.is_none() {
         let result = Json::from(Vec::from_iter(conditions).join(" and "));
         return format!("make `acquire` a list of its request and this expression:\n{result}");
     }

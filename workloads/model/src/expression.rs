@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock};
 use minijinja::value::ValueKind;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
 
+use crate::budget::limited;
 use crate::numbers::number;
 use crate::operators::{self, entries, invalid};
 use crate::rewrite::rewrite;
@@ -103,14 +104,14 @@ impl Expression {
     }
 
     pub fn evaluate(&self, context: &Value) -> Result<Value, Error> {
-        materialize(self.compiled.eval(context.clone())?, 0, &mut { MAX_ELEMENTS })
+        limited(|| materialize(self.compiled.eval(context.clone())?, 0, &mut { MAX_ELEMENTS }))
     }
 
     /// Gives none for a missing entry, such as the first of an empty list.
     pub fn evaluate_or_none(&self, context: &Value) -> Result<Value, Error> {
-        match self.compiled.eval(context.clone())? {
+        limited(|| match self.compiled.eval(context.clone())? {
             missing if missing.is_undefined() => Ok(Value::from(())),
             value => materialize(value, 0, &mut { MAX_ELEMENTS }),
-        }
+        })
     }
 }

@@ -13,6 +13,7 @@
 //!
 //! This crate is internal to Perjury: its Rust interface may change with any release.
 
+mod budget;
 mod check;
 mod explain;
 mod expression;

@@ -15,6 +15,9 @@ use crate::numbers::as_number;
 use crate::tokens::tokenize;
 use crate::values;
 
+/// Fewer results may be sorted by chance.
+const MIN_LISTS: usize = 10;
+
 impl Model {
     /// Describes a field of `returns` that no result has, which would match every empty value. Also returns the model without it.
     pub(crate) fn missing_field(&self, history: &History) -> Option<(String, Model)> {
@@ -137,7 +140,10 @@ impl Model {
                 part if let Some(name) = self.foreign_field(history, part, parts.clone()) => {
                     format!("the model has no field {}", sanitize(name, 40))
                 }
-                _ if self.sorts(expression) && is_permutation(expected, &found[at]) => {
+                _ if self.sorts(expression)
+                    && is_permutation(expected, &found[at])
+                    && !is_usually_sorted(expected, parts.clone()) =>
+                {
                     "they differ only in their order; sort both in the same way".to_owned()
                 }
                 _ => has_other_shape(expected, parts)
@@ -173,6 +179,26 @@ fn is_permutation(expected: &Data, result: &Value) -> bool {
             .is_some()
     };
     expected.kind() == ValueKind::Seq && values::items(expected).all(take) && left.is_empty()
+}
+
+/// Whether nearly all lists are sorted in the direction of `expected`, and some pair of elements also appears in the other order. Then
+/// the system neither ignores the order nor has another collation.
+fn is_usually_sorted(expected: &Data, results: impl Iterator<Item = Value>) -> bool {
+    let ascends = values::items(expected).is_sorted();
+    let lists = Vec::from_iter(results.filter(|list| elements_of(list).len() > 1));
+    let is_sorted = |list: &&Value| {
+        let elements = elements_of(list).iter().map(values::from_history);
+        elements.is_sorted_by(|a, b| if ascends { a <= b } else { a >= b })
+    };
+    let pairs = BTreeSet::from_iter(
+        lists
+            .iter()
+            .flat_map(|list| elements_of(list).windows(2))
+            .map(|pair| (&pair[0], &pair[1])),
+    );
+    lists.len() >= MIN_LISTS
+        && lists.iter().filter(is_sorted).count() * 5 >= lists.len() * 4
+        && pairs.iter().any(|(a, b)| a != b && pairs.contains(&(b, a)))
 }
 
 /// Whether all results that are not empty are of another kind: a scalar, a list or a table.

@@ -225,7 +225,9 @@ impl Definition {
     /// The checked parts of a result, in the order of `returns`.
     pub(crate) fn checked_parts(&self, result: &Value) -> Vec<Value> {
         let part = |(field, _): &(Option<String>, _)| {
-            let Some((field, fields)) = field.as_ref().zip(values::fields(result)) else {
+            // A history does not distinguish an empty table from an empty list.
+            let fields = values::fields(result).or((*result == Value::List([].into())).then(Vec::new));
+            let Some((field, fields)) = field.as_ref().zip(fields) else {
                 return result.clone();
             };
             values::field(&fields, field).map_or("".into(), Value::clone)

@@ -69,9 +69,21 @@ pub(crate) fn compute(a: Value, operator: &str, b: Value) -> Option<Value> {
 }
 
 /// The filter `round`. Halves go away from zero, as in SQL.
-pub(crate) fn round_half_up(fraction: f64, places: Option<i32>) -> Value {
-    let scale = 10_f64.powi(places.unwrap_or(0));
-    from_float(snap(fraction * scale, (fraction * scale).abs()).round() / scale)
+pub(crate) fn round_half_up(number: Value, places: Option<i32>) -> Result<Value, minijinja::Error> {
+    let places = places.unwrap_or(0);
+    if number.is_integer() {
+        // A float would lose the last digits of a large one.
+        let (whole, unit) = (
+            i128::try_from(number)?,
+            10_i128.saturating_pow(places.min(0).unsigned_abs()),
+        );
+        let rounded = (whole.saturating_add(unit / 2 * whole.signum()) / unit) * unit;
+        return Ok(i64::try_from(rounded).map_or(rounded.into(), Value::from));
+    }
+    let (fraction, scale) = (f64::try_from(number)?, 10_f64.powi(places));
+    Ok(from_float(
+        snap(fraction * scale, (fraction * scale).abs()).round() / scale,
+    ))
 }
 
 /// The number in a string such as `3` or `10.50`, which is how Redis and SQL return one.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use minijinja::value::{Kwargs, Rest, ValueKind};
 use minijinja::{Environment, Error, ErrorKind, State, Value, filters};
 
+use crate::budget::spend;
 use crate::numbers::{self, as_number};
 use crate::values::{items, show};
 
@@ -27,13 +28,16 @@ pub(crate) fn install(environment: &mut Environment<'_>) {
     environment.add_filter("max", |list: &Value| extreme(list, ">"));
     environment.add_filter("round", numbers::round_half_up);
     environment.add_filter("sum", sum);
-    environment.add_filter("sort", |state: &State<'_, '_>, list, options| {
+    environment.add_filter("sort", |state: &State<'_, '_>, list: Value, options| {
+        visit(&list)?;
         filters::sort(state, list, with_case(&options))
     });
-    environment.add_filter("unique", |state: &State<'_, '_>, list, options| {
+    environment.add_filter("unique", |state: &State<'_, '_>, list: Value, options| {
+        visit(&list)?;
         filters::unique(state, list, with_case(&options))
     });
     environment.add_filter("dictsort", |table: &Value, options| {
+        visit(table)?;
         filters::dictsort(table, with_case(&options))
     });
     environment.add_filter("put", put);
@@ -72,6 +76,24 @@ fn is_list(value: &Value) -> bool {
     matches!(value.kind(), ValueKind::Seq | ValueKind::Iterable)
 }
 
+/// What it costs to read a value once, without the values inside it.
+fn size(value: &Value) -> usize {
+    1 + value
+        .as_str()
+        .map_or_else(|| value.len().unwrap_or(0), |text| text.len() / 64)
+}
+
+/// Counts a value with all that is inside it.
+fn visit(value: &Value) -> Result<(), Error> {
+    match value.kind() {
+        ValueKind::Map => entries(value)?
+            .iter()
+            .try_for_each(|(key, value)| visit(key).and_then(|()| visit(value))),
+        _ if is_list(value) => spend(1).and_then(|()| items(value).try_for_each(|item| visit(&item))),
+        _ => spend(size(value)),
+    }
+}
+
 /// Both operands as numbers. A string counts as one only beside a number.
 fn numbers(a: &Value, b: &Value) -> Option<(Value, Value)> {
     (a.is_number() || b.is_number()).then(|| as_number(a).zip(as_number(b)))?
@@ -80,11 +102,15 @@ fn numbers(a: &Value, b: &Value) -> Option<(Value, Value)> {
 /// Whether two elements are the same. As IDs, 7 and `"7"` are, but not `"007"`.
 fn is_same(a: &Value, b: &Value) -> bool {
     match (a.kind(), b.kind()) {
+        // The expression fails when it ends.
+        _ if visit(a).is_err() => false,
         (ValueKind::Number, ValueKind::String) | (ValueKind::String, ValueKind::Number) => {
             a.to_string() == b.to_string()
         }
         _ if is_list(a) && is_list(b) => {
-            items(a).count() == items(b).count() && items(a).zip(items(b)).all(|(a, b)| is_same(&a, &b))
+            let length = items(a).count();
+            length == items(b).take(length + 1).count()
+                && items(a).zip(items(b)).all(|(a, b)| is_same(&a, &b))
         }
         _ => a == b,
     }
@@ -113,9 +139,10 @@ fn steps(rest: &[Value]) -> impl Iterator<Item = (&str, &Value)> {
 }
 
 fn holds(a: &Value, operator: &str, b: &Value) -> Result<bool, Error> {
+    spend(1)?;
     let order = || match numbers(a, b) {
         Some((a, b)) => Ok(a.cmp(&b)),
-        None if are_alike(a, b) => Ok(a.cmp(b)),
+        None if are_alike(a, b) => visit(a).map(|()| a.cmp(b)),
         None => Err(mismatch(a, operator, b)),
     };
     Ok(match operator {
@@ -138,7 +165,9 @@ fn compare(first: &Value, rest: Rest<Value>) -> Result<bool, Error> {
 
 fn contains(collection: &Value, item: &Value) -> Result<bool, Error> {
     Ok(match collection.as_str() {
-        Some(text) => text.contains(&item.to_string()),
+        Some(text) => visit(collection)
+            .and_then(|()| visit(item))
+            .map(|()| text.contains(&item.to_string()))?,
         None => collection.try_iter()?.any(|other| is_same(&other, item)),
     })
 }
@@ -152,6 +181,7 @@ fn compute(first: &Value, rest: Rest<Value>) -> Result<Value, Error> {
         }
     };
     steps(&rest).try_fold(first.clone(), |a, (operator, b)| {
+        spend(size(&a) + size(b))?;
         let result = match operator == "+" && !a.is_number() && !b.is_number() {
             false => operand(&a)
                 .zip(operand(b))
@@ -220,6 +250,7 @@ fn key_in(table: &Value, key: &Value) -> Value {
 
 /// A history does not distinguish a table from a list of pairs.
 pub(crate) fn entries(table: &Value) -> Result<BTreeMap<Value, Value>, Error> {
+    spend(size(table))?;
     let entry = |item: Value| match table.kind() {
         ValueKind::Map => Ok((item.clone(), table.get_item(&item)?)),
         _ if is_list(&item) && item.len() == Some(2) => {

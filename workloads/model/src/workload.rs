@@ -9,7 +9,9 @@ use perjury_checker::history::access::is_ok;
 use perjury_checker::linearizability::{Online, Watch};
 use perjury_checker::words::error_suffix;
 use perjury_checker::{History, Operation, Options};
-use perjury_workloads::{Call, Gap, GapKind, MAX_ROUND, MinimumCoverage, Rounds, Updates, Workload};
+use perjury_workloads::{
+    Call, Gap, GapKind, MAX_ROUND, MinimumCoverage, Rounds, Situation, Updates, Workload,
+};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
@@ -27,6 +29,9 @@ const STALL_NS: u64 = 250_000_000;
 
 /// One in this many objects gets a single update. Others may end up sold out, where a duplicate of an old request has no effect.
 const SINGLE_UPDATES: usize = 4;
+
+/// An object that runs out gives one or two rounds of contention, in which a race is easily missed.
+const MIN_CONTENDING: usize = 5;
 
 /// The workload of a model.
 pub struct ModelWorkload {
@@ -281,24 +286,40 @@ impl Workload for ModelWorkload {
         }
     }
 
-    fn coverage_gap(&self, _history: &History) -> Option<Gap> {
-        let model = Some(&self.objects.model).filter(|_| self.opening.is_none())?;
-        if let Some(failure) = &self.objects.failure {
-            return Some(Gap::new(GapKind::WrongModel, model.describe_failure(failure)));
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        let model = &self.objects.model;
+        let is_update = |one: &Operation| self.updates.includes(&one.f, &one.argument);
+        let mut contention = Situation::of_contention(history, is_update);
+        if self.opening.is_some() {
+            return vec![contention];
         }
-        model
-            .operations
-            .iter()
-            .enumerate()
-            .find_map(|(index, operation)| {
-                let why = self
-                    .obstacles
-                    .get(&index)
-                    .map_or(Some("none was sent"), Option::as_deref)?;
-                Some(Gap::new(
-                    GapKind::TooFewOperations,
-                    format!("no `{}` succeeded under load: {why}", operation.name),
-                ))
-            })
+        let cause = match self.objects.are_fixed() && model.can_run_out() {
+            true => "the objects may have run out, so use `create`, or put {{ key }} in the requests",
+            false => "",
+        };
+        if !model.operations.iter().all(Definition::is_read) {
+            contention = contention.contended(MIN_CONTENDING, cause);
+        }
+        let failure = self.objects.failure.as_ref();
+        let mistake = failure.map(|failure| Gap::new(GapKind::WrongModel, model.describe_failure(failure)));
+        let mut operations = model.operations.iter().enumerate();
+        let unserved = operations.find_map(|(index, operation)| {
+            let why = self
+                .obstacles
+                .get(&index)
+                .map_or(Some("none was sent"), Option::as_deref)?;
+            Some(Gap::new(
+                GapKind::TooFewOperations,
+                format!("no `{}` succeeded under load: {why}", operation.name),
+            ))
+        });
+        let served = Situation {
+            gap: mistake.or(unserved),
+            ..Situation::new(
+                "operations of the model",
+                self.obstacles.values().filter(|why| why.is_none()).count(),
+            )
+        };
+        vec![served, contention]
     }
 }

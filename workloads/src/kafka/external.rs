@@ -22,6 +22,7 @@ use super::{COMPACTED, WATCH};
 use crate::common::{self, ValueGenerator, chance_percent, is_ok};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// How long a watch listens.
@@ -295,6 +296,14 @@ impl Workload for LogWorkload {
         let mut least = vec![(self.terms.send.into(), 10), (self.terms.poll.into(), reads)];
         least.extend((self.deletes > 0).then_some((Function::Delete, 1)));
         common::minimum(&least)
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_results(
+            "reads that returned a message",
+            history,
+            self.terms.poll,
+        )]
     }
 }
 

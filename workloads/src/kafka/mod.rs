@@ -27,6 +27,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, ValueGenerator, chance_percent};
 use crate::keys::RotatingKeys;
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 pub use external::{LogWorkload, WATCH_MS};
@@ -204,5 +205,13 @@ impl Workload for Kafka {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(SEND.into(), 10), (POLL.into(), 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_results(
+            "polls that returned a message",
+            history,
+            POLL,
+        )]
     }
 }

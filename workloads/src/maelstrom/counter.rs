@@ -11,6 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use super::{last_change, without_unsettled_reads};
 use crate::common::{self, chance_percent};
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const READS_PERCENT: u32 = 50;
@@ -94,6 +95,10 @@ impl Workload for Counter {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Increment, 10), (Function::Read, 1)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_reads(history)]
     }
 }
 

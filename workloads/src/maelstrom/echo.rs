@@ -7,6 +7,7 @@ use perjury_checker::{Finding, Function, History, Key, Operation, Outcome, Value
 use rand_chacha::ChaCha8Rng;
 
 use crate::common;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// The workload `echo`.
@@ -47,6 +48,10 @@ impl Workload for Echo {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(echo(), 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_successes("responses", history, |_| true)]
     }
 }
 

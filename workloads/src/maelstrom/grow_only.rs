@@ -8,6 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use super::without_unsettled_reads;
 use crate::common::{self, chance_percent};
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// Reads measure how soon elements reach all nodes.
@@ -72,5 +73,9 @@ impl Workload for GrowOnly {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(Function::Add, 10), (Function::Read, 1)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_reads(history)]
     }
 }

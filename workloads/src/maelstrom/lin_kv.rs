@@ -7,6 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::cas::CasWorkload;
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// The workload `lin-kv`.
@@ -59,5 +60,9 @@ impl Workload for LinKv {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         self.0.minimum_coverage()
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        self.0.situations(history)
     }
 }

@@ -7,9 +7,9 @@ use perjury_checker::linearizability::Watch;
 use perjury_checker::transactions::{IsolationLevel, Online, TransactionModel};
 use rand_chacha::ChaCha8Rng;
 
-use crate::Gap;
 use crate::options::Options;
-use crate::transactions::{TransactionsWorkload, missing_commits};
+use crate::situation::Situation;
+use crate::transactions::{TransactionsWorkload, commits};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// Either workload.
@@ -68,11 +68,11 @@ impl Workload for Txn {
         Some(Box::new(Online::at(self.isolation)))
     }
 
-    fn coverage_gap(&self, history: &History) -> Option<Gap> {
-        missing_commits(history)
-    }
-
     fn minimum_coverage(&self) -> MinimumCoverage {
         self.generator.minimum_coverage()
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        commits(history)
     }
 }

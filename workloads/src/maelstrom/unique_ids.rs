@@ -5,6 +5,7 @@ use perjury_checker::{Function, History, Key, Value, unique_ids};
 use rand_chacha::ChaCha8Rng;
 
 use crate::common;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// The workload `unique-ids`.
@@ -42,5 +43,9 @@ impl Workload for UniqueIds {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(generate(), 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_races(history)]
     }
 }

@@ -17,6 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, ValueGenerator, chance_percent};
 use crate::guarantees::Property;
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 pub use perjury_checker::messaging::queues::{DEQUEUE, ENQUEUE};
@@ -120,5 +121,13 @@ impl Workload for QueueWorkload {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(ENQUEUE.into(), 10), (DEQUEUE.into(), 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_results(
+            "dequeues that returned a message",
+            history,
+            DEQUEUE,
+        )]
     }
 }

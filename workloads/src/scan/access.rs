@@ -7,15 +7,15 @@ use perjury_checker::anomaly::AnomalyKind;
 use perjury_checker::history::access::{elements_of, is_ok};
 use perjury_checker::{Function, History, Operation, Value};
 
-use super::{DELETE_RANGE, SCAN};
+use super::{DELETE_RANGE, SCAN, WHOLE};
 
 /// `[start, end, limit, descending]`. The end is exclusive, and nil is no bound or limit.
 #[derive(Clone, Debug)]
 pub(super) struct Range {
     pub start: Value,
     pub end: Value,
-    limit: Option<usize>,
-    descending: bool,
+    pub limit: Option<usize>,
+    pub descending: bool,
 }
 
 /// A key, with its value unless the scan lists only keys.
@@ -54,6 +54,16 @@ impl Range {
         .filter(|_| *end == Value::Nil || start <= end)
     }
 
+    /// Whether a workload's range leaves out a part of its group.
+    pub fn is_partial(&self) -> bool {
+        let ends_with = |bound: &Value, digit| matches!(bound, Value::Text(key) if key.ends_with(char::from(b'0' + digit)));
+        !ends_with(&self.start, WHOLE[0]) || !ends_with(&self.end, WHOLE[1])
+    }
+
+    pub fn contains(&self, key: &Value) -> bool {
+        *key >= self.start && (self.end == Value::Nil || *key < self.end)
+    }
+
     /// The keys about which a result says something. A limit that was reached ends the range at the last entry.
     pub fn covered<'k>(
         &'k self,
@@ -77,10 +87,7 @@ impl Range {
     /// What no state of the store could explain.
     pub fn problem(&self, entries: &[Entry]) -> Option<(AnomalyKind, String)> {
         let (keys, mut seen) = (entries.iter().map(|(key, _)| key), BTreeSet::new());
-        if let Some(key) = keys
-            .clone()
-            .find(|key| **key < self.start || self.end != Value::Nil && **key >= self.end)
-        {
+        if let Some(key) = keys.clone().find(|key| !self.contains(key)) {
             Some((
                 AnomalyKind::WrongResponse,
                 format!("returned the key {key}, which is outside its range"),
@@ -111,11 +118,7 @@ impl Access {
     fn push(f: &str, target: &Value, value: &Value, has_result: bool, all: &mut Vec<Self>) -> Option<()> {
         let entry = |item: &Value| match (item, elements_of(item)) {
             (Value::Int(_) | Value::Text(_), _) => Some((item.clone(), None)),
-            // A key that is listed exists, also if its value is null.
-            (_, [key, value]) => Some((
-                key.clone(),
-                Some(value.clone()).filter(|value| *value != Value::Nil),
-            )),
+            (_, [key, value]) => Some((key.clone(), Some(value.clone()))),
             _ => None,
         };
         all.push(match f {
@@ -184,7 +187,7 @@ pub(super) fn accesses_of(operation: &Operation) -> Option<Vec<Access>> {
         )?,
         (SCAN | DELETE_RANGE, _) => Access::push(f, argument, result, has_result, &mut all)?,
         // Such a result may say that nothing was written.
-        ("write" | "delete", _) if *result == Value::Bool(false) && result != argument => return None,
+        ("write", _) if *result == Value::Bool(false) && result != argument => return None,
         _ => Access::push(
             f,
             &key?,
@@ -200,12 +203,51 @@ pub(super) fn accesses_of(operation: &Operation) -> Option<Vec<Access>> {
     Some(all)
 }
 
+/// The ranges of the scans that a workload's operation asks for, whatever its outcome.
+pub(super) fn queries_of(operation: &Operation) -> Vec<Range> {
+    let of_steps = elements_of(&operation.argument)
+        .iter()
+        .filter_map(|step| match elements_of(step) {
+            [Value::Text(f), range, ..] if &**f == SCAN => Some(range),
+            _ => None,
+        });
+    let own = (operation.f.name() == SCAN).then_some(&operation.argument);
+    of_steps.chain(own).filter_map(Range::parse).collect()
+}
+
+/// A key that is listed exists, so null in the place of its value is no absence. The value is missing if some scan has values for only
+/// a part of its keys. Otherwise those scans may list only keys. Returns whether that is in doubt, because other scans have values.
+fn resolve_nulls(all: &mut [Vec<Access>]) -> bool {
+    let mut scans = Vec::from_iter(all.iter_mut().flatten().filter_map(|access| match access {
+        Access::Scan(_, entries) => Some(entries),
+        _ => None,
+    }));
+    let has_null = |entries: &&mut Vec<Entry>| entries.iter().any(|(_, value)| *value == Some(Value::Nil));
+    let has_value = |entries: &&mut Vec<Entry>| {
+        entries
+            .iter()
+            .any(|(_, value)| !matches!(value, None | Some(Value::Nil)))
+    };
+    let are_missing = scans
+        .iter()
+        .any(|entries| has_null(entries) && has_value(entries));
+    let is_in_doubt = !are_missing && scans.iter().any(has_null) && scans.iter().any(has_value);
+    for (_, value) in scans.iter_mut().flat_map(|entries| entries.iter_mut()) {
+        if *value == Some(Value::Nil) {
+            *value = are_missing.then(|| "".into());
+        }
+    }
+    is_in_doubt
+}
+
 /// The accesses of each operation of a history.
 #[derive(Clone)]
 pub(super) struct Accesses {
     pub all: Vec<Vec<Access>>,
     /// Every key that was used or returned.
     pub keys: BTreeSet<Value>,
+    /// Whether some scans have only null values, unlike others.
+    pub may_lack_values: bool,
 }
 
 impl Accesses {
@@ -220,6 +262,7 @@ impl Accesses {
             .iter()
             .map(parse)
             .collect::<Result<Vec<_>, _>>()?;
+        let may_lack_values = resolve_nulls(&mut all);
         let bounds = all
             .iter()
             .flatten()
@@ -251,6 +294,7 @@ impl Accesses {
         Ok(Accesses {
             keys: keys.into_iter().map(|key| key.clone()).collect(),
             all,
+            may_lack_values,
         })
     }
 

@@ -5,7 +5,7 @@ use perjury_checker::history::access::elements_of;
 use perjury_checker::models::Cell;
 use perjury_checker::transactions::{IsolationLevel, Transactions, analyse_for};
 use perjury_checker::{
-    Finding, Function, History, Operation, Options, Value, Verdict, Witness, linearizability,
+    Finding, Function, History, Operation, Options, Outcome, Value, Verdict, Witness, linearizability,
 };
 
 use super::access::{Access, Accesses};
@@ -71,8 +71,36 @@ fn malformed_result(
     Classified::new(finding, [kind])
 }
 
-/// Checks each scan by itself, and then the expanded history.
+/// Checks a history with ranges. A delete that returned false may have found no key, or been rejected, so a violation must hold either way.
 pub fn check(history: &History, claim: Claim, options: &Options) -> Classified {
+    let found = check_as_recorded(history, claim, options);
+    let is_ambiguous =
+        |one: &Operation| one.f == Function::Delete && one.completion.value == Value::Bool(false);
+    if found.verdict != Verdict::Invalid || !history.operations.iter().any(is_ambiguous) {
+        return found;
+    }
+    let mut doubted = history.clone();
+    let unused = doubted
+        .operations
+        .iter()
+        .map(|one| one.process + 1)
+        .max()
+        .unwrap_or(0);
+    for (process, delete) in (unused..).zip(doubted.operations.iter_mut().filter(|one| is_ambiguous(one))) {
+        (delete.process, delete.completion.outcome) = (process, Outcome::Info);
+    }
+    match check_as_recorded(&doubted, claim, options) {
+        still if still.verdict == Verdict::Invalid => still,
+        _ => undecided(
+            history,
+            SCAN,
+            "the history is invalid if a delete that returned false left its key absent; record a rejected delete as `fail`",
+        ),
+    }
+}
+
+/// Checks each scan by itself, and then the expanded history.
+fn check_as_recorded(history: &History, claim: Claim, options: &Options) -> Classified {
     let accesses = match Accesses::of(history) {
         Ok(accesses) => accesses,
         Err(why) => return undecided(history, SCAN, why),
@@ -103,7 +131,11 @@ pub fn check(history: &History, claim: Claim, options: &Options) -> Classified {
         }
         .check(claim)
     };
-    worse(check(&accesses), || accesses.presence().as_ref().map(check))
+    let found = worse(check(&accesses), || accesses.presence().as_ref().map(check));
+    let why = "some scans returned their keys with empty values; if such a request lists only keys, let it return a list of keys";
+    worse(found, || {
+        accesses.may_lack_values.then(|| undecided(history, SCAN, why))
+    })
 }
 
 /// `otherwise` applies to a history without transactions, unless a level was asked for.

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use perjury_checker::anomaly::Classified;
-use perjury_checker::history::access::is_ok;
+use perjury_checker::history::access::{elements_of, is_ok};
 use perjury_checker::transactions::{IsolationLevel, Order};
 use perjury_checker::{Function, History, Key, Operation, Value};
 use rand::RngExt;
@@ -25,7 +25,9 @@ use rand_chacha::ChaCha8Rng;
 use serde::Deserialize;
 
 use crate::common::{self, FINAL_KEYS, ValueGenerator, keeps_every_write, step, transaction_call};
+use crate::situation::{self, Situation};
 use crate::{Call, Gap, GapKind, MinimumCoverage, Options, Updates, Workload};
+use access::{Access, Range};
 pub(crate) use check::claim_of;
 pub use check::{Claim, check, has_ranges};
 pub(crate) use undeclared::check_undeclared;
@@ -119,6 +121,15 @@ impl Group {
             key: self.prefix.clone(),
             value: range,
         }
+    }
+}
+
+/// The prefix of the group that a transaction uses.
+fn group_of(transaction: &Operation) -> Option<&str> {
+    let target = elements_of(elements_of(&transaction.argument).first()?).get(1)?;
+    match elements_of(target).first().unwrap_or(target) {
+        Value::Text(key) => Some(key.trim_end_matches(|one: char| one.is_ascii_digit())),
+        _ => None,
     }
 }
 
@@ -308,28 +319,70 @@ impl Workload for ScanWorkload {
         }
     }
 
-    fn coverage_gap(&self, history: &History) -> Option<Gap> {
-        ["w", "delete", DELETE_RANGE, SCAN]
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        let with = |name: &str, plural: &str, is_declared: bool, has: &dyn Fn(&Operation) -> bool| {
+            let invoked = history.operations.iter().filter(|one| has(one));
+            let (sent, served) = (invoked.clone().count(), invoked.filter(|one| is_ok(one)).count());
+            let mut situation = Situation::new(plural, served).at_least(
+                is_declared.into(),
+                GapKind::NotTried,
+                ". Use a longer test",
+            );
+            if served == 0 && sent > 0 {
+                situation.gap = Some(Gap::new(
+                    GapKind::TooFewOperations,
+                    format!("none of {sent} operations with {name} succeeded"),
+                ));
+            }
+            (is_declared || sent > 0).then_some(situation)
+        };
+        let step = |name: &str, plural, is_declared| {
+            with(&format!("`{name}`"), plural, is_declared, &|one| {
+                check::uses(one, name)
+            })
+        };
+        let query = |feature, name, plural, has: fn(&Range) -> bool| {
+            with(name, plural, self.supports.contains(&feature), &|one| {
+                access::queries_of(one).iter().any(has)
+            })
+        };
+        let has_key = |one: &Operation| {
+            let mut accesses = access::accesses_of(one).into_iter().flatten();
+            accesses.any(|one| matches!(one, Access::Scan(_, entries) if !entries.is_empty()))
+        };
+        let deletes_ranges = !self.has_transactions() && self.supports.contains(&Feature::DeleteRange);
+        let mut situations = Vec::from_iter(
+            [
+                step("w", "committed transactions that write", self.has_transactions()),
+                step("delete", "deletes", false),
+                step(DELETE_RANGE, "range deletes", deletes_ranges),
+                step(SCAN, "scans", false),
+                query(Feature::Bounds, "bounds", "scans with bounds", Range::is_partial),
+                query(Feature::Limit, "a limit", "scans with a limit", |range| {
+                    range.limit.is_some()
+                }),
+                query(
+                    Feature::Descending,
+                    "a descending scan",
+                    "descending scans",
+                    |range| range.descending,
+                ),
+            ]
             .into_iter()
-            .find_map(|name| {
-                let mut invoked = history.operations.iter().filter(|one| check::uses(one, name));
-                let count = invoked.clone().count();
-                (count >= 10 && !invoked.any(is_ok)).then(|| {
-                    Gap::new(
-                        GapKind::TooFewOperations,
-                        format!("none of {count} operations with `{name}` succeeded"),
-                    )
-                })
-            })
-            .or_else(|| {
-                let mut accesses = history
-                    .operations
-                    .iter()
-                    .filter_map(access::accesses_of)
-                    .flatten();
-                let has_key = accesses
-                    .any(|one| matches!(one, access::Access::Scan(_, entries) if !entries.is_empty()));
-                (!has_key).then(|| Gap::new(GapKind::TooFewOperations, "no scan returned a key".to_owned()))
-            })
+            .flatten(),
+        );
+        situations.push(Situation::of_successes(
+            "scans that found a key",
+            history,
+            has_key,
+        ));
+        if self.has_transactions() {
+            let claims = history
+                .operations
+                .iter()
+                .map(|one| situation::Claim::of(one, group_of(one)));
+            situations.push(Situation::of_claims(claims, situation::writes).contended(1, ""));
+        }
+        situations
     }
 }

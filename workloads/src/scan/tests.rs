@@ -364,7 +364,11 @@ fn empty_scans_cover_nothing() {
     let workload =
         super::ScanWorkload::new(level("read-committed"), [].into(), [].into(), &Default::default());
     let has_gap = |result| {
-        crate::Workload::coverage_gap(&workload, &history_of(&json!([[["scan", [0, 9], result]]]))).is_some()
+        let situations =
+            crate::Workload::situations(&workload, &history_of(&json!([[["scan", [0, 9], result]]])));
+        situations
+            .iter()
+            .any(|one| one.name == "scans that found a key" && one.gap.is_some())
     };
     assert_eq!([json!([]), json!([[1, 1]])].map(has_gap), [true, false]);
 }

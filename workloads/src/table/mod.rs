@@ -3,6 +3,7 @@
 mod check;
 mod config;
 mod generate;
+mod kinds;
 mod model;
 mod request;
 mod rows;
@@ -22,10 +23,11 @@ use perjury_checker::words::sanitize;
 use perjury_checker::{History, Key, Operation};
 use rand_chacha::ChaCha8Rng;
 
-use crate::{Call, Gap, GapKind, MinimumCoverage, Options, Steps, Updates, Workload};
+use crate::{Call, Gap, GapKind, MinimumCoverage, Options, Situation, Steps, Updates, Workload};
 pub use check::failing_program;
 use config::CommitRule;
 pub use config::{Config, Feature};
+use kinds::{Kind, KindCounts};
 use model::Table;
 use shrinker::Shrinker;
 use step::Action;
@@ -68,6 +70,7 @@ pub struct TableWorkload {
     shrunk: BTreeSet<AnomalyKind>,
     /// By kind of step: the number of errors and the last one, or `None` after a success.
     obstacles: BTreeMap<String, Option<(usize, String)>>,
+    kinds: KindCounts,
     updates: Updates,
 }
 
@@ -93,6 +96,7 @@ impl TableWorkload {
             shrinker: None,
             shrunk: BTreeSet::new(),
             obstacles: BTreeMap::new(),
+            kinds: KindCounts::default(),
             updates: Updates::named(updates),
         }
     }
@@ -259,6 +263,7 @@ impl Workload for TableWorkload {
             return;
         };
         self.count_outcome(&step, operation);
+        self.kinds.count(&step, operation);
         if step.f == Action::Restart {
             (self.is_restart_due, self.errors) = (true, MAX_ERRORS);
         }
@@ -308,7 +313,7 @@ impl Workload for TableWorkload {
         MinimumCoverage::default()
     }
 
-    fn coverage_gap(&self, _history: &History) -> Option<Gap> {
+    fn situations(&self, _history: &History) -> Vec<Situation> {
         let failing = self.obstacles.iter().find_map(|(name, obstacle)| {
             let (count, error) = obstacle.as_ref().filter(|(count, _)| *count >= MIN_ATTEMPTS)?;
             Some(format!(
@@ -317,6 +322,19 @@ impl Workload for TableWorkload {
             ))
         });
         let unfinished = (self.finished_programs == 0).then(|| "no program ran to its end; one ends at an indeterminate write, so `fail` has to cover conflicts".to_owned());
-        Some(Gap::new(GapKind::TooFewOperations, failing.or(unfinished)?))
+        let programs = Situation {
+            gap: failing
+                .or(unfinished)
+                .map(|message| Gap::new(GapKind::TooFewOperations, message)),
+            ..Situation::new("finished programs", self.finished_programs)
+        };
+        // A script has only the steps that its failure needs.
+        let kinds = Kind::ALL
+            .into_iter()
+            .filter(|kind| self.script.is_empty() && kind.is_declared(&self.config));
+        [programs]
+            .into_iter()
+            .chain(kinds.map(|kind| self.kinds.situation(kind)))
+            .collect()
     }
 }

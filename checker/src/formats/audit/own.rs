@@ -107,7 +107,14 @@ impl OwnRules {
                 .clone()
                 .filter(|(.., (other, _))| *other == number)
                 .flat_map(|(.., (_, samples))| samples.keys());
-            let is_odd = is_result && path.side != Side::Request && value.parse::<f64>().is_err()
+            let parent = &paths.all[path.parent];
+            let is_in_result = parent.has_role(Role::Output) || parent.has_role(Role::Value);
+            let denies = match value.as_str() {
+                "false" => Hint::of(&path.name) == Hint::Outcome && !names::suggests_failure(&path.name),
+                _ => names::suggests_failure(&path.name) && value.parse::<f64>().is_err(),
+            };
+            let is_odd = is_in_result && denies
+                || is_result && path.side != Side::Request && value.parse::<f64>().is_err()
                 || others.any(|other| other != value && !is_filler(other) && !is_result);
             if *count == records && (is_success(value) || is_filler(value) || !is_odd) {
                 return None;

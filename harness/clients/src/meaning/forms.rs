@@ -138,11 +138,6 @@ impl Forms {
         table.numbers.insert(form.clone(), number);
         drop(table);
         form.is_declared = reply.format == Format::Value && form.body == DATA || sample.is_declared(meaning);
-        form.tested_fields = sample
-            .conditions(meaning)
-            .flat_map(Expression::fields)
-            .map(|name| secrets.redact(name))
-            .collect();
         Some((number, Some(form)))
     }
 }

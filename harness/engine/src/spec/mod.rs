@@ -14,6 +14,7 @@ use perjury_nemesis::{Node, TargetClass};
 use perjury_results::TestRecord;
 use perjury_results::crash_states::EarlierCrashes;
 use perjury_results::failpoints::HitsByKind;
+use perjury_runner::DefaultLoad;
 use perjury_workloads::Load;
 use serde::{Deserialize, Serialize};
 
@@ -96,6 +97,9 @@ pub struct TestSpec {
     pub concurrency: Concurrency,
     /// Operations per second, of all clients together; 0 for no limit.
     pub rate: f64,
+    /// Which of these two the test may lower. A stored run has the final values instead.
+    #[serde(default, skip_serializing_if = "DefaultLoad::is_none")]
+    pub default_load: DefaultLoad,
     /// The number of keys in use at a time.
     pub keys: Option<u32>,
     /// Written values are chosen from `1..=N` instead of being unique.
@@ -191,6 +195,7 @@ impl TestSpec {
             expected_by: None,
             concurrency: 10.into(),
             rate: 200.0,
+            default_load: DefaultLoad::default(),
             keys: None,
             values: None,
             txn_length: None,

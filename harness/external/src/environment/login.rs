@@ -19,11 +19,19 @@ const PAUSE: Duration = Duration::from_millis(300);
 /// A login may have expired if a node rejects this many requests in a row, of a kind that it has served with that login.
 const MAX_REJECTIONS: u32 = 3;
 
+/// Or if all nodes together reject this many, unless the file says what that means. It may have expired before they served one.
+const MAX_UNEXPLAINED: u32 = 6;
+
+/// The least time between two renewals for that reason, since any lasting error looks the same.
+const LONG_PAUSE: Duration = Duration::from_secs(1);
+
 /// What the responses say about the login, by node and operation: some operations may need none.
 #[derive(Debug, Default)]
 pub(super) struct Login {
     /// What was served since the last restart or renewal, each with the number of rejections since.
     served: BTreeMap<(Node, String), u32>,
+    /// By operation: the indeterminate errors since its last success or the last renewal.
+    unexplained: BTreeMap<String, u32>,
     /// Where the last response may have been about the login.
     rejecting: BTreeSet<(Node, String)>,
     /// Whether it is older than the last restart.
@@ -54,6 +62,7 @@ impl Login {
         let kind = (node, f.to_owned());
         if response.ok || response.fail.as_deref() == Some(PRECONDITION) {
             self.rejecting.remove(&kind);
+            self.unexplained.remove(f);
             self.served.insert(kind, 0);
             return false;
         }
@@ -65,16 +74,23 @@ impl Login {
             *count += 1;
             *count
         });
-        let is_suspect = is_denied || self.is_stale && rejections.is_none();
-        self.rejecting.extend(is_suspect.then_some(kind));
-        (is_suspect || rejections >= Some(MAX_REJECTIONS))
-            && self.last_attempt.is_none_or(|last| last.elapsed() >= PAUSE)
+        let unexplained = self.unexplained.entry(f.to_owned()).or_default();
+        *unexplained += u32::from(response.fail.is_none());
+        let (is_lasting, is_suspect) = (
+            *unexplained >= MAX_UNEXPLAINED,
+            is_denied || self.is_stale && rejections.is_none(),
+        );
+        self.rejecting.extend((is_suspect || is_lasting).then_some(kind));
+        let has_paused = |pause| self.last_attempt.is_none_or(|last| last.elapsed() >= pause);
+        (is_suspect || rejections >= Some(MAX_REJECTIONS)) && has_paused(PAUSE)
+            || is_lasting && has_paused(LONG_PAUSE)
     }
 
     fn on_renewal(&mut self, result: Result<(), String>) {
         if result.is_ok() {
             self.is_stale = false;
             self.served.clear();
+            self.unexplained.clear();
         } else {
             self.sends_old = !self.sends_old;
         }
@@ -167,11 +183,15 @@ mod tests {
     }
 
     #[test]
-    fn rejections_after_a_success_get_one_renewal_and_no_excuse() {
+    fn rejections_after_a_success_get_a_renewal_and_lasting_ones_another() {
         let mut login = Login::default();
         let results = [true, false, false, false].map(|is_ok| renews(&mut login, "write", is_ok));
         assert!(results == [false, false, false, true] && login.doubt().is_none());
         login.on_renewal(Ok(()));
-        assert!((0..9).all(|_| !renews(&mut login, "write", false)));
+        assert_eq!(
+            (1..9).find(|_| renews(&mut login, "write", false)),
+            Some(MAX_UNEXPLAINED)
+        );
+        assert!(login.doubt().is_none());
     }
 }

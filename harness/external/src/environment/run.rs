@@ -72,6 +72,7 @@ impl ExternalCluster {
             .ok
             .as_ref()
             .map(|ok| self.secrets.redact(ok.source()));
+        finished.responses.skips_comparison = self.system_file.clients.skips_comparison;
         finished.doubts.extend(self.login_doubt());
         let is_backend = |node: &Node| !self.serves_clients(*node);
         finished.test.backends = (1..=finished.test.nodes).map(Node).filter(is_backend).collect();

@@ -586,6 +586,10 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
         requires_fresh_keys: record.load.requires_fresh_keys,
         restarts_crashed: TestSpec::of_record(record).is_some_and(|spec| spec.restart_crashed),
         traffic: load::traffic(record, system_file),
+        default_load: TestSpec::of_record(record)
+            .map(|spec| spec.default_load)
+            .unwrap_or_default(),
+        has_one_address: system_file.has_one_address(),
         variants: system_file
             .clients
             .operations

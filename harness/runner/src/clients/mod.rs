@@ -111,6 +111,8 @@ pub(crate) enum Purpose {
     Workload,
     /// It shows whether its node has recovered.
     Probe,
+    /// It shows whether a node that a fault has spared accepts writes.
+    OutageProbe,
     FinalRead,
     /// It shows whether the cluster accepts writes, and is not recorded.
     WriteCheck,
@@ -301,7 +303,7 @@ impl Client {
                     || (self.external
                         && matches!(
                             open.purpose,
-                            Purpose::Probe | Purpose::FinalRead | Purpose::Comparison
+                            Purpose::Probe | Purpose::OutageProbe | Purpose::FinalRead | Purpose::Comparison
                         ));
                 if stays && (hint.is_none() || open.hops >= MAX_REDIRECTS) {
                     return Some(NextAction::End(open.given_up(error)));

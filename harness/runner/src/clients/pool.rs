@@ -13,6 +13,10 @@ pub(crate) struct ClientPool {
     all: Vec<Client>,
     /// In the order of their turns.
     pub(crate) idle: VecDeque<usize>,
+    /// How many of the first clients get turns.
+    pub(crate) active: usize,
+    /// How many of the others have ended their last operations.
+    parked: usize,
     /// Whether an indeterminate attempt is retried.
     pub(crate) retries: bool,
     /// The number of attempts so far.
@@ -32,6 +36,8 @@ impl ClientPool {
                     ..Client::new(number, options, are_pinned)
                 })
                 .collect(),
+            active: options.concurrency,
+            parked: 0,
             retries,
             attempts: 0,
             slots: options.concurrency as u64 + u64::from(options.nodes),
@@ -40,7 +46,16 @@ impl ClientPool {
 
     /// How many are waiting for a response or a retry.
     pub(crate) fn busy(&self) -> usize {
-        self.all.len() - self.idle.len()
+        self.all.len() - self.idle.len() - self.parked
+    }
+
+    /// Takes the turns from the idle clients that are not active.
+    pub(crate) fn park(&mut self) {
+        if self.active + self.parked < self.all.len() {
+            let before = self.idle.len();
+            self.idle.retain(|client| *client < self.active);
+            self.parked += before - self.idle.len();
+        }
     }
 
     pub(crate) fn next_attempt_id(&mut self, slot: usize) -> u64 {

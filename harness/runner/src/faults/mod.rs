@@ -49,6 +49,16 @@ pub(crate) enum HealResult {
     Failed(String),
 }
 
+/// A kill or a pause at the node of a request.
+pub(crate) struct Stop {
+    pub kind: &'static str,
+    /// Whether it lasted from before the request until after its response.
+    pub spans_request: bool,
+    pub stops_all: bool,
+    /// Whether the client cannot have turned to a node that was running, or never chooses its node.
+    pub is_conclusive: bool,
+}
+
 /// The parts of the runner that a fault's action needs.
 pub(crate) struct FaultContext<'a> {
     pub(crate) now_ns: u64,
@@ -67,6 +77,7 @@ pub(crate) struct FaultSchedule {
     progress: BTreeMap<u32, FaultProgress>,
     nodes: u16,
     external: bool,
+    has_one_address: bool,
     pub(crate) losses: PermittedLoss,
 }
 
@@ -78,6 +89,7 @@ fn severs(cut: &BTreeSet<Link>, one: Node, other: Node) -> bool {
 
 impl FaultSchedule {
     pub(crate) fn new(plan: Plan, nodes: u16, external: Option<&External>) -> Self {
+        let has_one_address = external.is_some_and(|one| one.has_one_address);
         let (losses, external) = (
             external.map(|one| one.losses).unwrap_or_default(),
             external.is_some(),
@@ -94,6 +106,7 @@ impl FaultSchedule {
             progress: BTreeMap::new(),
             nodes,
             external,
+            has_one_address,
             losses,
         }
     }
@@ -181,6 +194,24 @@ impl FaultSchedule {
         let mut active = self.situation.active().values();
         active.any(|fault| {
             fault.properties().pauses_node && fault.nodes().is_some_and(|nodes| nodes.contains(&node))
+        })
+    }
+
+    /// The latest kills and pauses of a node that have overlapped a request since `sent_ns`.
+    pub(crate) fn stops_of(&self, node: Node, sent_ns: u64) -> impl Iterator<Item = Stop> {
+        let latest = self.records.iter().rev().take(usize::from(self.nodes) + 1);
+        latest.filter_map(move |record| {
+            let (ResolvedFault::Kill { nodes, .. } | ResolvedFault::Pause { nodes }) = &record.fault else {
+                return None;
+            };
+            let is_active = self.progress.get(&record.id)?.state == FaultState::Active;
+            let stops_all = nodes.len() == usize::from(self.nodes);
+            (nodes.contains(&node) && record.healed_at.is_none_or(|at| at >= sent_ns)).then(|| Stop {
+                kind: record.fault.kind(),
+                spans_request: is_active && record.injected_at.is_some_and(|at| at < sent_ns),
+                stops_all,
+                is_conclusive: stops_all || self.has_one_address,
+            })
         })
     }
 

@@ -10,8 +10,9 @@ use perjury_checker::{Function, Outcome, Value};
 use perjury_nemesis::Node;
 use perjury_verdict::requests::{Ending, Exchange, Stage};
 use perjury_verdict::{Circumstance, Failure, Incident};
-use perjury_workloads::Call;
+use perjury_workloads::lock::{ACQUIRE, RELEASE};
 use perjury_workloads::scan::{DELETE_RANGE, SCAN};
+use perjury_workloads::{Call, GapKind};
 
 use super::exchanges::function_of;
 use super::recovery::WriteCheck;
@@ -90,7 +91,35 @@ impl Runner {
             .filter(|node| has_leader && *node != leader);
         series.extend(followers.map(|node| Series::new(last, node, Target::Follower, 0.0, true)));
         series.retain(|one| one.f != last || one.target != Target::Leader || !one.needs_one);
+        if self.late_swaps() == Some(0) {
+            series.push(Series::new("cas", leader, Target::Pair, 0.0, true));
+        }
+        if last == ACQUIRE && !self.has_own_operations() && self.counter.has_succeeded(&RELEASE.into()) {
+            series.push(Series::new(RELEASE, leader, Target::Pair, 0.0, true));
+        }
         self.begin_comparison(series, out);
+    }
+
+    /// How many compare-and-sets have succeeded since the last fault, if there was one and the workload has them. Mismatches
+    /// show nothing, since a store may have come to report one for every value.
+    pub(super) fn late_swaps(&self) -> Option<usize> {
+        let applies = self.watch.is_some() && self.restart.is_none() && !self.has_own_operations();
+        let healed_ns = self
+            .faults
+            .records()
+            .iter()
+            .filter_map(|record| record.healed_at)
+            .max()?;
+        let late = self
+            .recorder
+            .history()
+            .operations
+            .iter()
+            .rev()
+            .take_while(|one| one.invoked.time >= healed_ns);
+        let swaps = late.filter(|one| one.f == Function::Cas && one.completion.outcome == Outcome::Ok);
+        (applies && self.counter.has_succeeded(&Function::Cas))
+            .then(|| swaps.count() + usize::from(self.has_late_swap))
     }
 
     fn has_own_operations(&self) -> bool {
@@ -111,7 +140,7 @@ impl Runner {
     }
 
     /// The undamaged nodes, except those that pass their share of the requests on to another role.
-    fn serving_nodes(&self) -> Vec<Node> {
+    pub(super) fn serving_nodes(&self) -> Vec<Node> {
         let has_roles = self
             .options
             .external
@@ -171,13 +200,15 @@ impl Runner {
             let is_ready = series
                 .due_ns
                 .is_some_and(|due_ns| due_ns.max(comparison.next_ns) <= self.now_ns);
-            let Some(&client) = self.clients.idle.front().filter(|_| is_ready) else {
+            // A lock may belong to a connection.
+            let is_free = |client: &&usize| is_ready && (series.first.is_none() || **client == series.client);
+            let Some(&client) = self.clients.idle.iter().find(is_free) else {
                 return true;
             };
             let Some(call) = self.choose_call(client, series) else {
                 return false;
             };
-            self.clients.idle.pop_front();
+            self.clients.idle.retain(|idle| *idle != client);
             (series.due_ns, series.client) = (None, client);
             comparison.next_ns = self.now_ns + self.pause_after(series);
             self.timers.set(comparison.next_ns, Timer::Final);
@@ -207,6 +238,9 @@ impl Runner {
         if self.write_check.is_none() {
             return Some(self.baseline.served_reads.get(&series.f)?.1.clone());
         }
+        if series.target == Target::Pair {
+            return self.choose_in_pair(client, series);
+        }
         if series.f == DELETE_RANGE && !self.has_own_operations() {
             // The workload chooses it too rarely.
             let scan = self.baseline.served_reads.get(SCAN)?.1.clone();
@@ -230,6 +264,24 @@ impl Runner {
             call.value = vec![new.clone(), new.clone()].into();
         }
         Some(call)
+    }
+
+    fn choose_in_pair(&mut self, client: usize, series: &Series) -> Option<Call> {
+        let new = self.find_call(client, |call| {
+            call.f == Function::Write || call.f.name() == ACQUIRE
+        })?;
+        let Some(Call { f, key, value }) = series.first.clone() else {
+            return Some(self.with_writable_key(new));
+        };
+        Some(Call {
+            f: series.f.as_str().into(),
+            key,
+            value: if f == Function::Write {
+                vec![value, new.value].into()
+            } else {
+                value
+            },
+        })
     }
 
     fn end_comparison(&mut self, out: &mut Vec<Action>) {
@@ -261,6 +313,13 @@ impl Runner {
             // A queue may be full.
             let is_refusal = series.needs_one && end.outcome == Outcome::Fail && f != "delete";
             match error {
+                _ if series.target == Target::Pair => {
+                    // A lease may have ended.
+                    let is_served = end.outcome == Outcome::Ok || f == RELEASE && error.is_none();
+                    series.count_in_pair(&request.call, is_served, self.options.nodes);
+                    series.error = end.error.as_deref().unwrap_or(&series.error).to_owned();
+                    self.has_late_swap |= series.served > 0;
+                }
                 _ if series.peer.is_some() => series.count_at_peer(error.is_none()),
                 Some(error) if is_refusal => series.count_refusal(error, &self.serving_nodes()),
                 _ => series.count(&request.call.key, error, self.options.nodes),
@@ -339,7 +398,13 @@ impl Runner {
                     .requests
                     .failing_writes
                     .extend(error.map(|error| (series.node, error)));
-            } else if series.is_worse() {
+            } else if series.target == Target::Pair && series.f == RELEASE {
+                let message = format!(
+                    "no lock could be acquired and released after the faults: {}",
+                    series.error
+                );
+                self.add_gap(GapKind::LastingErrors, message);
+            } else if series.target != Target::Pair && series.is_worse() {
                 self.seen.failures.push(Failure::Degraded {
                     node: (series.target == Target::Node).then_some(series.node),
                     f: series.f.clone(),

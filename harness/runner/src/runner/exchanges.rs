@@ -120,7 +120,7 @@ impl Runner {
             {
                 Stage::Main
             }
-            Purpose::Workload => self.main_stage(),
+            Purpose::Workload | Purpose::OutageProbe => self.main_stage(),
             Purpose::Probe => Stage::Recovery,
             Purpose::FinalRead => Stage::FinalRead,
             Purpose::WriteCheck => Stage::LastWrite,
@@ -134,6 +134,10 @@ impl Runner {
         };
         if let Some(watch) = self.watch.as_mut().filter(|_| self.phase == Phase::Main) {
             watch.on_answer(&exchange, open, answer);
+            self.load_fit.count(&exchange, open.window_ns.start, open.writes);
+            for stop in self.faults.stops_of(open.node, open.window_ns.start) {
+                self.counter.on_request_at_stopped_node(&stop, &exchange);
+            }
         }
         if self.phase == Phase::Main && self.faults.records().is_empty() {
             self.seen.requests.count_early(&exchange);

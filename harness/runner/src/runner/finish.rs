@@ -2,7 +2,7 @@
 
 use perjury_nemesis::Node;
 use perjury_verdict::{DoubtKind, Observations, TestFacts};
-use perjury_workloads::{Coverage, Gap, GapKind, MinimumCoverage};
+use perjury_workloads::{Coverage, Gap, GapKind, MinimumCoverage, Situation};
 
 use super::Runner;
 use super::recovery::WriteCheck;
@@ -30,6 +30,7 @@ impl Runner {
         } else {
             self.full_coverage()
         };
+        coverage.reduced_load = self.load_fit.reduced();
         let mut failovers = Coverage::default();
         let availability = self
             .watch
@@ -70,7 +71,9 @@ impl Runner {
                 roles if roles.is_empty() => vec![(1..=self.options.nodes).map(Node).collect()],
                 roles => roles,
             },
-            failover_ms: external.failover.assumed_ms(),
+            failover: external.failover,
+            takes_max_outage: is_external && self.workload.steps().is_none(),
+            fits_since_ns: self.load_fit.fits_since_ns,
             is_resumed: self.restart.is_some(),
             failed_write_check: self.write_check.as_ref().and_then(WriteCheck::failing),
             max_outage_ms: external.max_outage_ms,
@@ -109,7 +112,33 @@ impl Runner {
             .counter
             .finish(self.faults.records(), &asked, &minimum, self.options.nodes);
         coverage.add_gaps(self.gaps.clone());
-        coverage.add_gaps(self.workload.coverage_gap(self.recorder.history()));
+        let mut situations = self.workload.situations(self.recorder.history());
+        if self.options.external.is_none() {
+            // Only the clients of a system file are made to contend.
+            situations
+                .iter_mut()
+                .filter(|one| one.is_contention())
+                .for_each(|one| one.gap = None);
+        }
+        situations.extend(
+            self.late_swaps()
+                .filter(|_| self.seen.accepted_write)
+                .map(|count| {
+                    let detail = ". They failed even with the value of a write that had just succeeded";
+                    Situation::new("successful compare-and-sets after the last fault", count).at_least(
+                        1,
+                        GapKind::LastingErrors,
+                        detail,
+                    )
+                }),
+        );
+        // With too few operations, every situation is rare.
+        if coverage.gap_kinds.contains(&GapKind::TooFewOperations) {
+            situations
+                .iter_mut()
+                .for_each(|one| drop(one.gap.take_if(|gap| gap.kind == GapKind::NotTried)));
+        }
+        coverage.add_situations(situations);
         coverage.add_gaps(self.faults.unchecked_bound(self.recorder.history()));
         let upgrades = self.faults.missing_upgrades();
         if upgrades > 0 && !self.stopping {

@@ -189,5 +189,8 @@ impl Runner {
     pub(super) fn begin_main(&mut self, out: &mut Vec<Action>) {
         self.enter_phase(Phase::Main, out);
         self.pace.start_at(self.now_ns);
+        if self.workload.steps().is_none() {
+            self.load_fit.start_at(self.now_ns);
+        }
     }
 }

@@ -10,15 +10,17 @@ mod recovery;
 mod restart;
 mod resume;
 mod rounds;
+mod stall;
 mod steps;
 
 use std::collections::BTreeMap;
 use std::fmt;
 
+use perjury_checker::History;
 use perjury_nemesis::{Node, Plan};
 use perjury_verdict::requests::Contact;
 use perjury_verdict::{Failure, HarnessError, HarnessErrorKind, Observations};
-use perjury_workloads::{Gap, GapKind, Workload};
+use perjury_workloads::{Gap, GapKind, Situation, Workload};
 
 use crate::baseline::Baseline;
 use crate::checkpoint::CallLog;
@@ -30,6 +32,7 @@ use crate::final_reads::FinalReads;
 use crate::fresh_keys::FreshKeys;
 use crate::fresh_keys::trial::Trial;
 use crate::leadership::Leadership;
+use crate::load_fit::LoadFit;
 use crate::options::{MS, Options, OptionsError};
 use crate::pacing::{Pacing, PlanContext};
 use crate::phase_clock::PhaseClock;
@@ -43,6 +46,7 @@ use comparison::Comparison;
 use recovery::WriteCheck;
 use restart::Restart;
 pub use resume::Resume;
+use stall::Stall;
 
 /// Pause before a heal that failed is tried again.
 const HEAL_PAUSE_NS: u64 = 250 * MS;
@@ -89,6 +93,12 @@ pub struct Runner {
     /// Why the test has to begin again without fresh keys.
     fixed_keys: Option<String>,
     pub(crate) pace: RateLimiter,
+    load_fit: LoadFit,
+    stall: Stall,
+    /// Whether clients can be sent to the nodes that a fault has spared. Steps and pinned clients cannot.
+    probes_outages: bool,
+    /// Whether a compare-and-set has succeeded outside the history.
+    has_late_swap: bool,
     pub(crate) pacing: Pacing,
     /// Only for external systems.
     pub(crate) watch: Option<FailoverWatch>,
@@ -116,7 +126,7 @@ impl Runner {
     ///
     /// # Errors
     /// If the options or the plan are invalid.
-    pub fn new(options: Options, workload: Box<dyn Workload>, plan: Plan) -> Result<Self, OptionsError> {
+    pub fn new(options: Options, mut workload: Box<dyn Workload>, plan: Plan) -> Result<Self, OptionsError> {
         options.validate(&plan)?;
         let external = options.external.as_ref();
         let stays = workload.pins_clients() || external.is_some_and(|external| external.pins_clients);
@@ -127,6 +137,14 @@ impl Runner {
         };
         let has_prefix_durability = external.is_some_and(|one| one.has_prefix_durability);
         let recorder = HistoryRecorder::new(options.nodes, watch, has_prefix_durability);
+        // A simulation has to keep its trace.
+        let needs_contention = external.is_some()
+            && workload
+                .situations(&History::default())
+                .iter()
+                .any(Situation::is_contention);
+        let probes_outages =
+            external.is_some_and(|one| !one.keeps_checkpoints) && !stays && workload.steps().is_none();
         Ok(Runner {
             clients: ClientPool::new(
                 &options,
@@ -162,7 +180,11 @@ impl Runner {
                 .map(|_| FreshKeys::new(options.seed, has_prefix_durability)),
             key_trial: None,
             fixed_keys: None,
-            pace: RateLimiter::new(&options),
+            pace: RateLimiter::new(&options, needs_contention),
+            load_fit: LoadFit::new(&options),
+            stall: Stall::default(),
+            probes_outages,
+            has_late_swap: false,
             watch: external.map(|external| FailoverWatch::new(options.nodes, external)),
             call_log: external.filter(|one| one.keeps_checkpoints).map(|_| CallLog {
                 seed: options.seed,
@@ -190,6 +212,11 @@ impl Runner {
         self.phase
     }
 
+    /// A message about a change of the load since the last call.
+    pub fn take_load_note(&mut self) -> Option<String> {
+        self.load_fit.note.take()
+    }
+
     /// Whether the test has ended, that is, [`Action::Finish`] was returned.
     pub fn is_done(&self) -> bool {
         self.phase == Phase::Done
@@ -206,6 +233,7 @@ impl Runner {
         }
         self.now_ns = self.now_ns.max(now_ns);
         self.handle_input(input, out);
+        self.clients.park();
         self.advance(out);
         self.probe_for_comparison(out);
         self.plan_wake(out);
@@ -437,6 +465,7 @@ impl Runner {
         if self.script.is_some() {
             return self.follow_script(out);
         }
+        self.probe_outage(out);
         if self.workload.rounds().is_some() {
             return self.start_due_rounds(out);
         }
@@ -452,8 +481,8 @@ impl Runner {
             self.pace.shaper.note_maintenance(id, due_ns, self.now_ns);
         }
         // One turn per client, so that immediate responses cannot keep this loop running forever.
-        for _ in 0..self.clients.idle.len() {
-            if !self.pace.take_turn(self.now_ns) {
+        for _ in 0..self.available_clients() {
+            if self.available_clients() == 0 || !self.pace.take_turn(self.now_ns) {
                 return;
             }
             let Some(client) = self.clients.idle.pop_front() else {
@@ -491,6 +520,7 @@ impl Runner {
             faults: &mut self.faults,
             watch: self.watch.as_ref(),
             external: self.options.external.as_ref(),
+            holds_faults: self.load_fit.holds_faults(),
             out: FaultContext {
                 now_ns: self.now_ns,
                 recorder: &mut self.recorder,
@@ -514,9 +544,12 @@ impl Runner {
             }
             if let Some(script) = &self.script {
                 next_ns = next_ns.min(script.due_ns(&self.clients).unwrap_or(u64::MAX));
-            } else if !self.clients.idle.is_empty() {
+            } else if self.now_ns < self.load_fit.resume_ns {
+                next_ns = next_ns.min(self.load_fit.resume_ns);
+            } else if self.available_clients() > 0 {
                 next_ns = next_ns.min(self.pace.due_ns().unwrap_or(u64::MAX));
             }
+            next_ns = next_ns.min(self.next_attempt_ns().unwrap_or(u64::MAX));
         }
         if self.awaits_external_recovery() {
             next_ns = next_ns.min((self.now_ns + 1).next_multiple_of(HEARTBEAT_NS));

@@ -7,6 +7,7 @@ use perjury_nemesis::Node;
 use perjury_verdict::requests::Stage;
 use perjury_workloads::Call;
 
+use crate::availability::has_written;
 use crate::clients::{NextAction, Purpose};
 use crate::final_reads::{LAG_PAUSE_NS, RETRY_PAUSE_NS};
 use crate::options::{MS, RETRIED_TIMEOUTS};
@@ -59,6 +60,9 @@ impl Runner {
             _ => self.recorder.invoke(self.now_ns, state.process, node, &call, out),
         };
         state.begin_operation(operation, call, node, self.now_ns..deadline_ns, purpose);
+        if state.open.as_ref().is_some_and(|open| open.writes) {
+            self.stall.on_write_sent(self.now_ns);
+        }
         self.send(client, out);
     }
 
@@ -108,10 +112,14 @@ impl Runner {
         }
     }
 
-    /// For a pinned client, drops a leader hint that points across a partition.
+    /// For a pinned client, drops a leader hint that points across a partition. The probe of an outage follows none.
     fn drop_unreachable_hint(&self, client: usize, answer: Answer) -> Answer {
         let home = self.clients[client].home();
+        let purpose = self.clients[client].open.as_ref().map(|open| open.purpose);
         match answer {
+            Answer::Unavailable { error, .. } if purpose == Some(Purpose::OutageProbe) => {
+                Answer::Unavailable { error, leader: None }
+            }
             Answer::Unavailable { error, leader } if self.workload.pins_clients() => Answer::Unavailable {
                 error,
                 leader: leader.filter(|leader| !self.faults.separates(home, *leader)),
@@ -157,6 +165,9 @@ impl Runner {
         self.workload.on_completed(operation);
         if self.watch.is_some() {
             self.baseline.on_completed(operation);
+            if has_written(operation, &self.clients[client].updates) {
+                self.stall.on_written(self.now_ns);
+            }
         }
         if let Some(keys) = &mut self.fresh_keys {
             keys.on_completed(operation);
@@ -231,6 +242,7 @@ impl Runner {
                 self.end_operation(client, end, out);
             }
         }
+        self.clients.park();
     }
 
     /// Sends a probe to the node with this index.

@@ -220,6 +220,14 @@ impl Runner {
 
     fn main(&mut self, out: &mut Vec<Action>) {
         self.stopping |= self.recorder.proves_a_violation();
+        if self
+            .load_fit
+            .advance(self.now_ns, !self.faults.records().is_empty())
+        {
+            (self.clients.active, self.options.rate) = (self.load_fit.clients(), self.load_fit.rate());
+            self.clients.park();
+            self.pace.set_rate(self.options.rate);
+        }
         let plan_is_over = !self.stopping && self.follow_plan(out);
         if plan_is_over && self.pacing.has_waits() {
             // The verdict may still excuse the anomaly.

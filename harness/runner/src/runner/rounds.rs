@@ -83,7 +83,7 @@ impl Runner {
         let least = if has_fault {
             1
         } else {
-            MAX_ROUND.min(self.clients.len())
+            MAX_ROUND.min(self.clients.active)
         };
         let is_service = self
             .options
@@ -91,7 +91,7 @@ impl Runner {
             .as_ref()
             .is_some_and(|one| one.has_stores && !one.reports_leader);
         while self.pace.is_due(self.now_ns) {
-            let (idle, rng) = (self.clients.idle.len(), &mut self.clients[0].workload_rng);
+            let (idle, rng) = (self.available_clients(), &mut self.clients[0].workload_rng);
             let rounds = self.workload.rounds().filter(|_| idle >= least);
             let calls = rounds
                 .map(|rounds| rounds.round(idle, self.now_ns, has_fault, rng))

@@ -319,6 +319,10 @@ impl Workload for Shared {
     fn minimum_coverage(&self) -> MinimumCoverage {
         MinimumCoverage::default()
     }
+
+    fn situations(&self, _history: &History) -> Vec<perjury_workloads::Situation> {
+        Vec::new()
+    }
 }
 
 #[test]

@@ -11,12 +11,15 @@ macro_rules! trials {
 
 pub mod copies;
 mod data_checks;
+mod default_load;
+mod evidence;
 mod fresh_keys;
 mod guarantees;
 mod load;
 mod logs;
 mod messaging;
 mod models;
+mod outages;
 mod own_faults;
 mod ranges;
 mod recovery;
@@ -32,12 +35,15 @@ use libtest_mimic::Trial;
 pub fn trials() -> Vec<Trial> {
     let subjects = [
         data_checks::trials(),
+        default_load::trials(),
+        evidence::trials(),
         fresh_keys::trials(),
         guarantees::trials(),
         load::trials(),
         logs::trials(),
         messaging::trials(),
         models::trials(),
+        outages::trials(),
         own_faults::trials(),
         ranges::trials(),
         recovery::trials(),

@@ -60,7 +60,7 @@ pub const CASES: &[Case] = &[
     Case {
         excuse: ExcuseKind::AllowedRejection,
         correct: Simulated("no_room_for_new_keys", || {
-            fills_up(|call| writes_fresh_key(call) && !has(call, call.key))
+            fills_up(|call| writes_fresh_key(call) && !has(call, call.key) && call.node.count("#new") > 3)
         }),
         result: Expected::Valid,
         bugs: &[Invalid(

@@ -8,6 +8,7 @@ pub mod server;
 use std::time::Duration;
 use std::{fmt, io};
 
+use crate::files::FORMS_ARE_NORMAL;
 use crate::folder::{Folder, Mode, OUTPUT};
 use crate::outcome::{Mistake, Outcome, Scenario, Truth, Verdict};
 use crate::programs::REJECTING_NODE;
@@ -316,7 +317,9 @@ impl Scenario for Case {
         } else if (truth, code, mode) == (Truth::Violated, Some(2), Mode::Simulated)
             && self.rejections == Rejections::Never
         {
-            outcome.mistake = Some(Mistake::ExcusedViolation);
+            let is_confirmed = folder.read(OUTPUT).contains(FORMS_ARE_NORMAL)
+                && test(&mut folder, FORMS_ARE_NORMAL)? == Some(1);
+            outcome.mistake = (!is_confirmed).then_some(Mistake::ExcusedViolation);
         } else if let Some(line) = suggestion(&folder).filter(|_| truth == Truth::Legal && code == Some(2))
             && (!matches!(test(&mut folder, &line)?, Some(0 | 2)) || suggestion(&folder).is_some())
         {

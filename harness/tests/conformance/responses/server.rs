@@ -47,6 +47,7 @@ struct Entry {
     version: u64,
     /// When it first got an acknowledged value.
     since: Option<Instant>,
+    changed: Option<Instant>,
     /// When an acknowledged write was lost, unless the value has changed since or may be that of a rejected write.
     lost: Option<Instant>,
     is_uncertain: bool,
@@ -135,10 +136,12 @@ impl Store {
         };
         let is_new = entry.value.is_empty();
         if bug == Some(Bug::LostWrite) {
+            // To its client, it may precede a write that it overlaps.
+            let may_be_overwritten = verb == "write" && entry.changed.is_some() && !is_old(entry.changed);
             entry.lost = entry
                 .lost
                 .or(Some(Instant::now()))
-                .filter(|_| !entry.is_uncertain);
+                .filter(|_| !entry.is_uncertain && !may_be_overwritten);
             return Answer::Done { is_new };
         }
         // A rejected increment that took effect makes up for a lost one.
@@ -147,6 +150,7 @@ impl Store {
             .lost
             .take_if(|_| matches!(verb, "write" | "cas") || entry.is_uncertain);
         entry.since = entry.since.or(is_answered.then(Instant::now));
+        entry.changed = Some(Instant::now());
         (entry.value, entry.version) = (new, entry.version + 1);
         Answer::Done { is_new }
     }

@@ -10,6 +10,7 @@ use perjury_inject::net::NetworkKind;
 pub fn parse(line: &str, folder: &Path) -> TestSpec {
     let (mut system, mut network) = (String::new(), None);
     let mut spec = TestSpec::new(Target::Bundled(Default::default()), 0);
+    (spec.default_load.concurrency, spec.default_load.rate) = (true, true);
     let mut words = line
         .strip_prefix("test")
         .expect("the command `test`")
@@ -46,8 +47,10 @@ fn set(spec: &mut TestSpec, option: &str, value: &str) -> Option<()> {
         "--nemesis" | "-n" => value.clone_into(&mut spec.nemesis),
         "--seed" => spec.seed = value.parse().ok()?,
         "--nodes" => spec.nodes = Some(value.parse().ok()?),
-        "--concurrency" | "-c" => spec.concurrency = value.parse().ok()?,
-        "--rate" => spec.rate = value.parse().ok()?,
+        "--concurrency" | "-c" => {
+            (spec.concurrency, spec.default_load.concurrency) = (value.parse().ok()?, false)
+        }
+        "--rate" => (spec.rate, spec.default_load.rate) = (value.parse().ok()?, false),
         "--keys" => spec.keys = Some(value.parse().ok()?),
         "--expect" => spec.expect = Some(value.parse().ok()?),
         "--isolation" => spec.isolation = Some(value.parse().ok()?),

@@ -85,12 +85,10 @@ impl State {
     pub fn apply(&mut self, command: &Command) -> (Reply, Vec<Record>) {
         let reply = match self.current_outage(command) {
             None => self.execute_once(command),
-            Some(outage) => {
-                if outage.has_effect {
-                    self.execute_once(command);
-                }
-                Reply::Broken(outage.breakage.symptom)
-            }
+            Some(outage) => match outage.has_effect.then(|| self.execute_once(command)) {
+                Some(Reply::Crash) => Reply::Crash,
+                _ => Reply::Broken(outage.breakage.symptom),
+            },
         };
         (reply, std::mem::take(&mut self.records))
     }

@@ -62,6 +62,7 @@ impl Dice {
 pub fn test(sample: &Sample) -> TestRecord {
     let started_at = "2026-11-21T07:01:53.123Z".parse().expect("a time");
     TestRecord {
+        initial_concurrency: None,
         program: None,
         crash_states_ms: None,
         earlier_crashes: Default::default(),

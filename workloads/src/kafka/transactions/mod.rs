@@ -17,6 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use super::{LOG_TXN, LogWorkload, POLL, SEND};
 use crate::common::{self, elements_of, is_ok};
 use crate::options::Options;
+use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 /// At least two, since the built-in protocols return a single result without a list around it.
@@ -171,5 +172,13 @@ impl Workload for LogTransactions {
 
     fn minimum_coverage(&self) -> MinimumCoverage {
         common::minimum(&[(LOG_TXN.into(), 10), (POLL.into(), 10)])
+    }
+
+    fn situations(&self, history: &History) -> Vec<Situation> {
+        vec![Situation::of_results(
+            "polls that returned a message",
+            history,
+            POLL,
+        )]
     }
 }

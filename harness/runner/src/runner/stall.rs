@@ -1,0 +1,112 @@
+//! Keeps trying to write at the nodes that should serve during a fault.
+//!
+//! Ordinary clients end up waiting at the node that the fault hit. Their timeouts prove no outage, and a failover would go unnoticed.
+//! So while no write succeeds, some clients are kept for single attempts at the other nodes, in turn. Those are in the history.
+
+use super::Runner;
+use crate::clients::Purpose;
+use crate::failover::FailoverWatch;
+use crate::options::MS;
+use crate::step::Action;
+
+/// How long writes have to fail before the first attempt, and the time between two.
+const INTERVAL_MS: u64 = 250;
+
+/// With fewer clients, none is kept back before writes have failed for that long.
+const MIN_CLIENTS_FOR_RESERVE: usize = 4;
+
+#[derive(Debug, Default)]
+pub(super) struct Stall {
+    /// When the first write began since one succeeded.
+    since_ns: Option<u64>,
+    last_written_ns: u64,
+    last_attempt_ns: u64,
+    attempts: usize,
+}
+
+impl Stall {
+    pub fn on_write_sent(&mut self, now_ns: u64) {
+        self.since_ns.get_or_insert(now_ns);
+    }
+
+    pub fn on_written(&mut self, now_ns: u64) {
+        (self.since_ns, self.last_written_ns) = (None, now_ns);
+    }
+}
+
+impl Runner {
+    /// Whether a fault has left a majority, at which clients can try to write.
+    fn may_probe_outage(&self) -> bool {
+        self.probes_outages
+            && self.script.is_none()
+            && self.watch.as_ref().is_some_and(FailoverWatch::expects_service)
+    }
+
+    /// The clients that are kept during such a fault even while writes succeed.
+    fn least_reserve(&self) -> usize {
+        usize::from(self.clients.active >= MIN_CLIENTS_FOR_RESERVE && self.may_probe_outage())
+    }
+
+    /// Since when writes have been failing during such a fault, or no client has been free to try one.
+    fn stalled_since_ns(&self) -> Option<u64> {
+        let are_all_waiting = self.clients.idle.len() <= self.least_reserve();
+        let since_ns = self
+            .stall
+            .since_ns
+            .or(are_all_waiting.then_some(self.stall.last_written_ns));
+        since_ns.filter(|_| self.may_probe_outage())
+    }
+
+    fn stall_interval_ns(&self) -> u64 {
+        let limit_ms = self.options.external.as_ref().and_then(|one| one.max_outage_ms);
+        limit_ms.map_or(INTERVAL_MS, |limit_ms| (limit_ms / 8).clamp(10, INTERVAL_MS)) * MS
+    }
+
+    /// When the next attempt is due, if a client is idle.
+    pub(super) fn next_attempt_ns(&self) -> Option<u64> {
+        let since_ns = self
+            .stalled_since_ns()
+            .filter(|_| !self.clients.idle.is_empty())?;
+        Some(since_ns.max(self.stall.last_attempt_ns) + self.stall_interval_ns())
+    }
+
+    /// How many of the idle clients may begin the workload's operations.
+    pub(super) fn available_clients(&self) -> usize {
+        let (idle, active) = (self.clients.idle.len(), self.clients.active);
+        let reserved = match self.stalled_since_ns() {
+            _ if self.now_ns < self.load_fit.resume_ns => idle,
+            Some(since_ns) if self.now_ns >= since_ns + self.stall_interval_ns() => {
+                let open = self.clients.iter().filter_map(|client| client.open.as_ref());
+                let trying = open.filter(|open| open.purpose == Purpose::OutageProbe);
+                (active / 2)
+                    .saturating_sub(trying.count())
+                    .max(self.least_reserve())
+            }
+            _ => self.least_reserve(),
+        };
+        idle.saturating_sub(reserved)
+    }
+
+    /// Sends an attempt, if one is due.
+    pub(super) fn probe_outage(&mut self, out: &mut Vec<Action>) {
+        if self.next_attempt_ns().is_none_or(|due_ns| self.now_ns < due_ns) {
+            return;
+        }
+        self.stall.last_attempt_ns = self.now_ns;
+        let mut nodes = self.serving_nodes();
+        nodes.retain(|node| self.watch.as_ref().is_some_and(|watch| !watch.is_hit(*node)));
+        let Some(&node) = nodes.get(self.stall.attempts % nodes.len().max(1)) else {
+            return;
+        };
+        // Some clients only watch or consume.
+        for _ in 0..self.clients.idle.len() {
+            let client = self.clients.idle[0];
+            if let Some(call) = self.choose_write(client, true) {
+                self.clients.idle.pop_front();
+                self.stall.attempts += 1;
+                return self.invoke_at(client, call, node, Purpose::OutageProbe, out);
+            }
+            self.clients.idle.rotate_left(1);
+        }
+    }
+}
