@@ -54,6 +54,7 @@ mod situation;
 pub mod table;
 pub mod transactions;
 pub mod transfers;
+mod updates;
 pub mod view;
 pub mod workload;
 
@@ -71,7 +72,8 @@ pub use options::Options;
 pub use perjury_checker::anomaly::{Anomaly, AnomalyKind};
 pub use signature::{crash_position, crash_signature, signature_of, signature_of_report};
 pub use situation::Situation;
+pub use updates::{Updates, is_write};
 pub use workload::{
     Call, Coverage, CrashStateCounts, Failovers, FailpointCounts, FaultCounts, MAX_ROUND, MinimumCoverage,
-    OutcomeCounts, ReducedLoad, Rounds, Steps, Updates, Workload, is_write,
+    OutcomeCounts, ReducedLoad, Rounds, Steps, Workload,
 };

@@ -7,7 +7,7 @@ use perjury_checker::history::access::{elements_of, is_ok};
 use perjury_checker::{Function, History, Operation, Outcome, Value};
 
 use crate::gap::{Gap, GapKind};
-use crate::workload::is_write;
+use crate::updates::is_write;
 
 const CONTENTION: &str = "contending updates";
 

@@ -10,6 +10,8 @@ pub struct Profile {
     pub short_name: String,
     /// For an external system: how long it takes to fail over.
     pub failover: Option<Failover>,
+    /// The longest outage that it guarantees, in milliseconds; 0 if it has no such guarantee.
+    pub max_outage_ms: u64,
     /// Whether an external system reports its leader.
     pub reports_leader: bool,
     /// The shortest recovery limit with which a correct cluster passes, in milliseconds.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::Order;
-use perjury_nemesis::paced::{MIN_PACED_LIMIT_MS, Pace, PacedPlan, paced_plan};
+use perjury_nemesis::paced::{DWELL_MS, MIN_PACED_LIMIT_MS, Pace, PacedPlan, paced_plan};
 use perjury_nemesis::{Nemesis, NemesisError, Options, Plan, stream};
 use perjury_results::TestRecord;
 use perjury_runner::Failover;
@@ -120,7 +120,9 @@ impl Timing {
             };
             let paced = paced_plan(nemesis, options, pace, &mut stream(spec.seed, "nemesis"))?;
             if !paced.waits.is_empty() {
-                let longest_ms = paced.longest_ms(failover.wait_limit_ms(profile.reports_leader));
+                let wait_ms = failover.wait_limit_ms(profile.reports_leader);
+                let longest_ms =
+                    paced.longest_ms(wait_ms.max(profile.max_outage_ms.saturating_add(DWELL_MS)));
                 let time_limit_ms = spec.time_limit.map_or(longest_ms, |_| options.time_limit_ms);
                 return Ok(Timing { paced, time_limit_ms });
             }

@@ -13,6 +13,7 @@ use perjury_workloads::Updates;
 use crate::checkpoint::begins_fault;
 use crate::finished::FinishedTest;
 use crate::options::{Failover, MS};
+use crate::runner::WRITE_INTERVAL_NS;
 use crate::step::{DRIVER_TIMEOUT, FaultRecord, Phase};
 
 /// An outage is proven only if its attempts follow each other at least this closely.
@@ -25,6 +26,8 @@ const LONG_OUTAGE_NS: u64 = 5_000 * MS;
 #[derive(Clone)]
 struct Attempt {
     during: Range<u64>,
+    /// The node that got it first.
+    node: Option<Node>,
     succeeded: bool,
     /// Whether a lock's holder explains its failure. Such a response neither ends an outage nor proves one.
     met_holder: bool,
@@ -85,30 +88,24 @@ impl FinishedTest {
             record.fault.properties().stops_node && !record.fault.properties().pauses_node
         });
         let restarts = Vec::from_iter(restarts.map(|(period, _)| period.end));
-        let availability = &mut self.availability;
-        (
-            availability.missed_failovers,
-            availability.longest_outage,
-            availability.late_failover,
-        ) = (missed, longest, late_failover);
+        let limit_ms = self.cluster.max_outage_ms;
+        let is_expected = self.cluster.failover != Failover::Unknown && self.test.nodes > 1;
+        let may_suggest_limit = limit_ms.is_none() && self.cluster.takes_max_outage && !is_expected;
+        let undeclared = longest_overlap(&periods_without_success(&unexplained, u64::MAX), &fitted)
+            .filter(|outage| may_suggest_limit && outage.lasted_ns >= LONG_OUTAGE_NS);
+        if let (Some(limit_ms), Some(outage)) = (limit_ms, longest)
+            && outage.lasted_ns > limit_ms.saturating_mul(MS)
+        {
+            let proven = self.prove_outage(&attempts, &faults, &fitted, limit_ms.saturating_mul(MS));
+            self.is_outage_proven = proven.is_some();
+            let outage = proven.unwrap_or(outage);
+            self.failures.push(Failure::Outage { outage, limit_ms });
+        }
+        self.availability.missed_failovers = missed;
+        self.availability.longest_outage = longest;
+        self.availability.late_failover = late_failover;
+        self.availability.undeclared_outage = undeclared;
         self.count_quiet_operations(&periods, &restarts);
-
-        let Some(limit_ms) = self.cluster.max_outage_ms else {
-            let is_expected = self.cluster.failover != Failover::Unknown && self.test.nodes > 1;
-            let outage = longest_overlap(&periods_without_success(&unexplained, u64::MAX), &fitted);
-            self.availability.undeclared_outage = outage.filter(|outage| {
-                self.cluster.takes_max_outage && !is_expected && outage.lasted_ns >= LONG_OUTAGE_NS
-            });
-            return;
-        };
-        let limit_ns = limit_ms.saturating_mul(MS);
-        let Some(outage) = longest.filter(|outage| outage.lasted_ns > limit_ns) else {
-            return;
-        };
-        let proven = prove_outage(&attempts, &fitted, limit_ns);
-        self.is_outage_proven = proven.is_some();
-        let outage = proven.unwrap_or(outage);
-        self.failures.push(Failure::Outage { outage, limit_ms });
     }
 
     /// An outage during one fault that took nearly all of the time that a plan waits for the declared failover.
@@ -126,8 +123,9 @@ impl FinishedTest {
             .filter(|(_, record)| !record.fault.isolated_nodes(self.test.nodes).is_empty());
         let periods = Vec::from_iter(isolating.map(|(period, _)| period.clone()));
         let limit_ms = self.cluster.failover.wait_limit_ms(false) - DWELL_MS / 2;
-        let outage = prove_outage(
+        let outage = self.prove_outage(
             attempts,
+            faults,
             &Vec::from_iter(overlaps(&periods, connected)),
             limit_ms.saturating_mul(MS),
         );
@@ -135,6 +133,48 @@ impl FinishedTest {
             outage: outage.filter(|_| self.cluster.takes_max_outage)?,
             declared_ms,
         })
+    }
+
+    /// The longest outage within `periods` that exceeds a limit. Any node that no fault hits may be the leader, which the clients
+    /// have yet to find, so each has to have failed a write that began after the limit.
+    fn prove_outage(
+        &self,
+        attempts: &[Attempt],
+        faults: &[FaultPeriod<'_>],
+        periods: &[Range<u64>],
+        limit_ns: u64,
+    ) -> Option<Outage> {
+        let is_proven = |outage: &Range<u64>| {
+            let late = outage.start.saturating_add(limit_ns)..outage.end;
+            let active = faults.iter().filter(|(period, _)| period.contains(&late.start));
+            let hit =
+                BTreeSet::from_iter(active.flat_map(|(_, record)| hit_nodes(&record.fault, self.test.nodes)));
+            let has_failed = |node| {
+                let mut own = attempts
+                    .iter()
+                    .filter(|one| one.node == Some(node) && !one.succeeded);
+                own.any(|one| {
+                    one.evidence != Evidence::None && (late.start..=late.end).contains(&one.during.start)
+                })
+            };
+            let is_spared = |node: &Node| {
+                ![&hit, &self.damaged, &self.test.backends]
+                    .iter()
+                    .any(|nodes| nodes.contains(node))
+            };
+            // The last write check goes from node to node.
+            let round_ns = u64::from(self.test.nodes) * WRITE_INTERVAL_NS;
+            let check = self.cluster.failed_write_check.as_ref();
+            let is_checked =
+                check.is_some_and(|check| check.start.max(late.start) + round_ns <= check.end.min(late.end));
+            !late.is_empty()
+                && (is_checked || (1..=self.test.nodes).map(Node).filter(is_spared).all(has_failed))
+        };
+        let failing = failing_periods(attempts, limit_ns);
+        longest_overlap(
+            &Vec::from_iter(overlaps(&failing, periods).filter(is_proven)),
+            periods,
+        )
     }
 
     /// Each fault from the start of its injection, since a slow or failed one may act before it is reported.
@@ -169,6 +209,7 @@ impl FinishedTest {
             .operations
             .iter()
             .filter(|one| updates.includes(&one.f, &one.argument) && !had_nothing_to_write(one));
+        let parse = |name: &Option<Arc<str>>| name.as_ref()?.parse::<Node>().ok();
         let attempts = writes.map(|write| {
             let completion = &write.completion;
             let during = write.invoked.time..completion.at.unwrap_or(write.invoked).time;
@@ -176,8 +217,7 @@ impl FinishedTest {
                 .iter()
                 .filter(|(period, _)| period.start <= during.end && during.start <= period.end);
             let was_hit = |name: &Option<Arc<str>>| {
-                let node = name.as_ref().and_then(|name| name.parse::<Node>().ok());
-                node.is_some_and(|node| active.clone().any(|(_, hit)| hit.contains(&node)))
+                parse(name).is_some_and(|node| active.clone().any(|(_, hit)| hit.contains(&node)))
             };
             let evidence = match completion.error.as_deref() {
                 Some(DRIVER_TIMEOUT) => Evidence::None,
@@ -190,6 +230,7 @@ impl FinishedTest {
                 succeeded: completion.outcome == Outcome::Ok,
                 met_holder: write.precondition_failed(),
                 evidence,
+                node: parse(&write.node),
                 during,
             }
         });
@@ -206,6 +247,7 @@ impl FinishedTest {
                     during: end..end,
                     succeeded: true,
                     met_holder: false,
+                    node: None,
                     evidence: Evidence::None,
                 });
             }
@@ -213,6 +255,7 @@ impl FinishedTest {
                 during,
                 succeeded: false,
                 met_holder: false,
+                node: None,
                 evidence: Evidence::Throughout,
             });
         }
@@ -248,8 +291,8 @@ fn hit_nodes(fault: &ResolvedFault, nodes: u16) -> BTreeSet<Node> {
         .unwrap_or_else(|| fault.isolated_nodes(nodes))
 }
 
-/// The longest outage within `periods` that exceeds a limit, and in which healthy nodes kept failing writes.
-fn prove_outage(attempts: &[Attempt], periods: &[Range<u64>], limit_ns: u64) -> Option<Outage> {
+/// The periods in which healthy nodes kept failing writes, given the limit that they are compared with.
+fn failing_periods(attempts: &[Attempt], limit_ns: u64) -> Vec<Range<u64>> {
     let parts = attempts.iter().flat_map(|attempt| {
         let (Range { start, end }, succeeded) =
             (attempt.during.clone(), attempt.succeeded || attempt.met_holder);
@@ -270,8 +313,7 @@ fn prove_outage(attempts: &[Attempt], periods: &[Range<u64>], limit_ns: u64) -> 
     });
     let mut parts = Vec::from_iter(parts);
     parts.sort_by_key(|part| part.during.end);
-    let proven = periods_without_success(&parts, MAX_UNTRIED_NS.min(limit_ns / 2));
-    longest_overlap(&proven, periods).filter(|outage| outage.lasted_ns > limit_ns)
+    periods_without_success(&parts, MAX_UNTRIED_NS.min(limit_ns / 2))
 }
 
 fn overlaps(periods: &[Range<u64>], others: &[Range<u64>]) -> impl Iterator<Item = Range<u64>> {

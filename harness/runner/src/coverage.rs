@@ -93,14 +93,11 @@ impl CoverageCounter {
 
     pub(crate) fn on_request_at_stopped_node(&mut self, stop: &Stop, exchange: &Exchange) {
         let served = self.served_while_stopped.entry(stop.kind).or_insert(Some(0));
-        let is_affected = match exchange.is_served() {
-            true => !stop.stops_all && !exchange.is_prompt(),
-            false => exchange.ending == Ending::Info || !exchange.has_response(),
-        };
-        let is_served = exchange.is_served() && stop.spans_request && stop.is_conclusive;
+        let is_affected =
+            !exchange.is_served() && (exchange.ending == Ending::Info || !exchange.has_response());
         *served = served
             .filter(|_| !is_affected)
-            .map(|count| count + u64::from(is_served));
+            .map(|count| count + u64::from(exchange.is_served() && stop.is_total));
     }
 
     /// Whether the faults of a kind stopped only processes that no request depends on.

@@ -248,9 +248,10 @@ impl FailoverWatch {
         hit > 0 && 2 * hit < usize::from(self.nodes)
     }
 
-    /// Whether the run has shown a leader, so that there can be a failover.
+    /// Whether the file or the run shows a leader, so that there can be a failover.
     pub(crate) fn has_leader(&self) -> bool {
         self.reports_leader
+            || matches!(self.failover, Failover::WithinMs(_))
             || self.followers_reject
             || !self.experience.is_leaderless && self.last_leader.or(self.presumed_leader()).is_some()
     }

@@ -61,7 +61,7 @@ pub(crate) struct LoadFit {
     serving: BTreeSet<(Node, bool)>,
     /// From when a reduced load was served.
     pub fits_since_ns: Option<u64>,
-    /// What the user has not been told yet.
+    /// The reduction that has yet to be reported.
     pub note: Option<String>,
 }
 

@@ -161,9 +161,6 @@ pub struct External {
     /// What may be lowered if the healthy store cannot serve it.
     #[serde(default)]
     pub default_load: DefaultLoad,
-    /// Whether its clients have one fixed address for all nodes.
-    #[serde(default)]
-    pub has_one_address: bool,
     /// Whether the store is already known to take them.
     #[serde(default)]
     pub skips_key_trial: bool,

@@ -33,17 +33,6 @@ impl SystemFile {
         (!scheme.contains('{')).then(|| scheme.trim().to_owned())
     }
 
-    /// Whether the clients' URL depends on nothing but the settings, so that it is the same for all nodes.
-    pub fn has_one_address(&self) -> bool {
-        let url = self.clients.url.as_ref().filter(|_| !self.clients.has_driver());
-        url.is_some_and(|url| {
-            url.template
-                .names()
-                .iter()
-                .all(|name| self.settings.contains_key(name))
-        })
-    }
-
     /// Whether a request uses an argument such as [`ABORT`], and not a setting of that name.
     pub fn takes_argument(&self, request: &RequestTemplate, name: &str) -> bool {
         !self.defines(name)

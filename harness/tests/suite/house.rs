@@ -41,7 +41,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 24] = [
     ),
     (
         "harness/maelstrom",
-        "checker engine inject nemesis results runner verdict workloads",
+        "checker engine inject nemesis results runner runtime verdict workloads",
     ),
     (
         "harness/search",

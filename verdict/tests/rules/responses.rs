@@ -344,7 +344,7 @@ fn a_field_that_identifies_the_node_excuses_nothing() {
 }
 
 #[test]
-fn a_delete_of_nothing_does_not_make_the_real_ones_unusual() {
+fn deletes_with_two_forms_leave_a_violation_in_doubt() {
     let mut steps = Vec::new();
     for value in 1..=30 {
         let delete = |existed: bool| ("delete", Value::Null, json!({"existed": existed}));
@@ -361,7 +361,7 @@ fn a_delete_of_nothing_does_not_make_the_real_ones_unusual() {
                 .filter(|_| value % 4 != 0),
         );
     }
-    assert_eq!(verdict(&steps, false).outcome, RunOutcome::Invalid);
+    assert_eq!(verdict(&steps, false).outcome, RunOutcome::Unknown);
 }
 
 #[test]

@@ -199,6 +199,10 @@ impl Workload for LogWorkload {
         self.next_step(client, rng)
     }
 
+    fn on_discarded(&mut self) {
+        self.clients.pop();
+    }
+
     fn on_completed(&mut self, operation: &Operation) {
         let Some(key) = &operation.key else { return };
         if operation.f.name() == self.terms.send {

@@ -16,7 +16,8 @@ use perjury_checker::history::final_phase::Mark;
 use perjury_checker::{Completion, Event, Finding, History, Operation, Options, Outcome, Verdict};
 
 use crate::common::is_ok;
-use crate::workload::{Workload, is_write};
+use crate::updates::is_write;
+use crate::workload::Workload;
 use survivors::Miss;
 pub use survivors::Survivors;
 

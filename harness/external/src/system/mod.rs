@@ -340,6 +340,7 @@ impl Environment for ExternalSystem {
         Ok(Profile {
             short_name: short_name(system),
             failover: Some(system_file.failover),
+            max_outage_ms: system_file.max_outage.unwrap_or_default().as_millis() as u64,
             reports_leader: system_file.reports_leader(),
             least_recovery_limit_ms: start_timeout_ms(&system_file).max(lease_ms),
             file: Some(targets::for_planning(&system_file, spec, record.nodes)?),
@@ -589,7 +590,6 @@ fn runner_knowledge(record: &TestRecord, system_file: &SystemFile) -> External {
         default_load: TestSpec::of_record(record)
             .map(|spec| spec.default_load)
             .unwrap_or_default(),
-        has_one_address: system_file.has_one_address(),
         variants: system_file
             .clients
             .operations

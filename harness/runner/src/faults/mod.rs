@@ -52,11 +52,9 @@ pub(crate) enum HealResult {
 /// A kill or a pause at the node of a request.
 pub(crate) struct Stop {
     pub kind: &'static str,
-    /// Whether it lasted from before the request until after its response.
-    pub spans_request: bool,
-    pub stops_all: bool,
-    /// Whether the client cannot have turned to a node that was running, or never chooses its node.
-    pub is_conclusive: bool,
+    /// Whether it stopped all nodes from before the request until after its response. Otherwise a client or a load balancer may have
+    /// turned to another node.
+    pub is_total: bool,
 }
 
 /// The parts of the runner that a fault's action needs.
@@ -77,7 +75,6 @@ pub(crate) struct FaultSchedule {
     progress: BTreeMap<u32, FaultProgress>,
     nodes: u16,
     external: bool,
-    has_one_address: bool,
     pub(crate) losses: PermittedLoss,
 }
 
@@ -89,7 +86,6 @@ fn severs(cut: &BTreeSet<Link>, one: Node, other: Node) -> bool {
 
 impl FaultSchedule {
     pub(crate) fn new(plan: Plan, nodes: u16, external: Option<&External>) -> Self {
-        let has_one_address = external.is_some_and(|one| one.has_one_address);
         let (losses, external) = (
             external.map(|one| one.losses).unwrap_or_default(),
             external.is_some(),
@@ -106,7 +102,6 @@ impl FaultSchedule {
             progress: BTreeMap::new(),
             nodes,
             external,
-            has_one_address,
             losses,
         }
     }
@@ -208,9 +203,7 @@ impl FaultSchedule {
             let stops_all = nodes.len() == usize::from(self.nodes);
             (nodes.contains(&node) && record.healed_at.is_none_or(|at| at >= sent_ns)).then(|| Stop {
                 kind: record.fault.kind(),
-                spans_request: is_active && record.injected_at.is_some_and(|at| at < sent_ns),
-                stops_all,
-                is_conclusive: stops_all || self.has_one_address,
+                is_total: stops_all && is_active && record.injected_at.is_some_and(|at| at < sent_ns),
             })
         })
     }

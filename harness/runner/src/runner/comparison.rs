@@ -118,8 +118,11 @@ impl Runner {
             .rev()
             .take_while(|one| one.invoked.time >= healed_ns);
         let swaps = late.filter(|one| one.f == Function::Cas && one.completion.outcome == Outcome::Ok);
-        (applies && self.counter.has_succeeded(&Function::Cas))
-            .then(|| swaps.count() + usize::from(self.has_late_swap))
+        (applies
+            && [Function::Cas, Function::Write]
+                .iter()
+                .all(|f| self.counter.has_succeeded(f)))
+        .then(|| swaps.count() + usize::from(self.has_late_swap))
     }
 
     fn has_own_operations(&self) -> bool {

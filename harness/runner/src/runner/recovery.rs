@@ -28,7 +28,7 @@ use crate::timers::Timer;
 /// How long a damaged node gets to recover. After that, the final reads go to the others.
 const DAMAGED_GRACE_MS: u64 = 5_000;
 
-const WRITE_INTERVAL_NS: u64 = 50 * MS;
+pub(crate) const WRITE_INTERVAL_NS: u64 = 50 * MS;
 
 /// How many of the workload's calls are generated to find a write.
 const WRITE_CANDIDATES: usize = 64;
@@ -254,16 +254,14 @@ impl Runner {
         let mut fallback = None;
         for _ in 0..WRITE_CANDIDATES {
             let call = self.next_candidate(client);
-            if !self.workload.updates().includes(&call.f, &call.value) || !self.counter.has_succeeded(&call.f)
-            {
-                continue;
-            }
-            if self.workload.rounds().is_some()
-                || plain == (call.f != Function::Cas && call.value != Value::Nil)
-            {
+            let is_write =
+                self.workload.updates().includes(&call.f, &call.value) && self.counter.has_succeeded(&call.f);
+            let is_plain = call.f != Function::Cas && call.value != Value::Nil;
+            if is_write && (self.workload.rounds().is_some() || plain == is_plain) {
                 return Some(call);
             }
-            fallback.get_or_insert(call);
+            self.workload.on_discarded();
+            fallback = fallback.or(is_write.then_some(call));
         }
         fallback
     }

@@ -3,13 +3,15 @@
 //! Ordinary clients end up waiting at the node that the fault hit. Their timeouts prove no outage, and a failover would go unnoticed.
 //! So while no write succeeds, some clients are kept for single attempts at the other nodes, in turn. Those are in the history.
 
+use perjury_nemesis::Node;
+
 use super::Runner;
 use crate::clients::Purpose;
 use crate::failover::FailoverWatch;
 use crate::options::MS;
 use crate::step::Action;
 
-/// How long writes have to fail before the first attempt, and the time between two.
+/// How long writes have to fail before the first attempt. A round of attempts at all nodes takes twice as long.
 const INTERVAL_MS: u64 = 250;
 
 /// With fewer clients, none is kept back before writes have failed for that long.
@@ -36,18 +38,41 @@ impl Stall {
 
 impl Runner {
     /// Whether a fault has left a majority, at which clients can try to write.
+    fn has_spared_majority(&self) -> bool {
+        self.watch.as_ref().is_some_and(FailoverWatch::expects_service)
+    }
+
+    /// A declared limit also holds between the faults.
     fn may_probe_outage(&self) -> bool {
+        let is_healthy =
+            |watch: &FailoverWatch| !(1..=self.options.nodes).any(|node| watch.is_hit(Node(node)));
         self.probes_outages
             && self.script.is_none()
-            && self.watch.as_ref().is_some_and(FailoverWatch::expects_service)
+            && (self.has_spared_majority()
+                || self.max_outage_ms().is_some() && self.watch.as_ref().is_some_and(is_healthy))
     }
 
-    /// The clients that are kept during such a fault even while writes succeed.
+    /// The clients that are kept during a fault even while writes succeed. The others may all be waiting a moment later.
     fn least_reserve(&self) -> usize {
-        usize::from(self.clients.active >= MIN_CLIENTS_FOR_RESERVE && self.may_probe_outage())
+        match self.clients.active >= MIN_CLIENTS_FOR_RESERVE
+            && self.may_probe_outage()
+            && self.has_spared_majority()
+        {
+            true if self.max_outage_ms().is_some() => self.clients.active / 2,
+            is_needed => is_needed.into(),
+        }
     }
 
-    /// Since when writes have been failing during such a fault, or no client has been free to try one.
+    fn max_outage_ms(&self) -> Option<u64> {
+        self.options.external.as_ref()?.max_outage_ms
+    }
+
+    fn open_attempts(&self) -> usize {
+        let open = self.clients.iter().filter_map(|client| client.open.as_ref());
+        open.filter(|open| open.purpose == Purpose::OutageProbe).count()
+    }
+
+    /// Since when writes have been failing, or no client has been free to try one.
     fn stalled_since_ns(&self) -> Option<u64> {
         let are_all_waiting = self.clients.idle.len() <= self.least_reserve();
         let since_ns = self
@@ -58,8 +83,9 @@ impl Runner {
     }
 
     fn stall_interval_ns(&self) -> u64 {
-        let limit_ms = self.options.external.as_ref().and_then(|one| one.max_outage_ms);
-        limit_ms.map_or(INTERVAL_MS, |limit_ms| (limit_ms / 8).clamp(10, INTERVAL_MS)) * MS
+        self.max_outage_ms()
+            .map_or(INTERVAL_MS, |limit_ms| (limit_ms / 8).clamp(10, INTERVAL_MS))
+            * MS
     }
 
     /// When the next attempt is due, if a client is idle.
@@ -67,7 +93,13 @@ impl Runner {
         let since_ns = self
             .stalled_since_ns()
             .filter(|_| !self.clients.idle.is_empty())?;
-        Some(since_ns.max(self.stall.last_attempt_ns) + self.stall_interval_ns())
+        let mut pause_ns = 2 * self.stall_interval_ns() / u64::from(self.options.nodes.max(3) - 1);
+        if self.open_attempts() > 0 {
+            // They may all wait until their timeouts, so the clients have to last that long.
+            pause_ns =
+                pause_ns.max(self.options.request_timeout_ms * MS / (self.clients.active as u64 / 2).max(1));
+        }
+        Some((since_ns + self.stall_interval_ns()).max(self.stall.last_attempt_ns + pause_ns))
     }
 
     /// How many of the idle clients may begin the workload's operations.
@@ -75,13 +107,9 @@ impl Runner {
         let (idle, active) = (self.clients.idle.len(), self.clients.active);
         let reserved = match self.stalled_since_ns() {
             _ if self.now_ns < self.load_fit.resume_ns => idle,
-            Some(since_ns) if self.now_ns >= since_ns + self.stall_interval_ns() => {
-                let open = self.clients.iter().filter_map(|client| client.open.as_ref());
-                let trying = open.filter(|open| open.purpose == Purpose::OutageProbe);
-                (active / 2)
-                    .saturating_sub(trying.count())
-                    .max(self.least_reserve())
-            }
+            Some(since_ns) if self.now_ns >= since_ns + self.stall_interval_ns() => (active / 2)
+                .saturating_sub(self.open_attempts())
+                .max(self.least_reserve()),
             _ => self.least_reserve(),
         };
         idle.saturating_sub(reserved)

@@ -267,7 +267,7 @@ fn only_a_successful_write_ends_an_outage() {
         scenario.run(|now_ms, attempt| match attempt.call.f.name() {
             _ if !(2_100..5_500).contains(&now_ms) => None,
             "read" | "dequeue" | "release" => None,
-            "cas" | "acquire" if attempt.id.is_multiple_of(2) => Some(Answer::Failed {
+            "cas" | "acquire" if now_ms % 1_000 < 100 => Some(Answer::Failed {
                 error: PRECONDITION_FAILED.into(),
                 observed: None,
                 version: None,

@@ -132,6 +132,12 @@ impl Scenario {
                                 _ => Value::Int(1),
                             };
                         }
+                        if let Answer::Ok { value, .. } = &mut answer
+                            && attempt.call.f.name() == "dequeue"
+                            && now_ns < 500 * MS
+                        {
+                            *value = Value::Int(1);
+                        }
                         let attempt = attempt.id;
                         (
                             now_ns + took_ms * MS,

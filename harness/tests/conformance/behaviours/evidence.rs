@@ -13,7 +13,7 @@ trials![
     a_lock_has_to_be_released_after_the_last_fault,
     new_keys_that_stop_at_a_restart_are_no_full_store,
     a_fault_at_a_placeholder_is_no_coverage,
-    each_answer_to_an_unusual_response_has_a_visible_result,
+    each_remedy_for_an_unusual_response_has_a_visible_result,
 ];
 
 const COUNTER: &str = "increment = 'POST /increment/{{ key }}/{{ value }}'";
@@ -126,7 +126,7 @@ fn a_fault_at_a_placeholder_is_no_coverage() {
 }
 
 /// A tenth of the reads come from a cache that is never invalidated, and say so.
-fn each_answer_to_an_unusual_response_has_a_visible_result() {
+fn each_remedy_for_an_unusual_response_has_a_visible_result() {
     let store = |line: &str| {
         one_node(Scripted::new(|call| {
             let (status, mut value) = call.execute()?;

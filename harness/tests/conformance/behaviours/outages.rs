@@ -8,6 +8,7 @@ use crate::scripted::{Call, Scripted};
 trials![
     an_outage_is_proven_although_clients_wait_at_the_leader,
     writes_that_wait_at_a_follower_prove_no_outage,
+    the_search_for_the_new_leader_is_no_outage,
     a_failover_far_beyond_the_declared_time_is_not_valid,
     an_undeclared_outage_gets_the_line_that_limits_it,
     a_fault_lasts_long_enough_to_exceed_the_limit,
@@ -58,19 +59,53 @@ fn an_outage_is_proven_although_clients_wait_at_the_leader() {
     }
 }
 
-/// Followers forward to the leader that they know, and wait for it. New writes succeed after a second and a half.
+/// Followers forward to the leader that they know, and wait for it.
 fn writes_that_wait_at_a_follower_prove_no_outage() {
-    let store = Scripted::new(|call| {
-        let is_leaderless = has_failed_over(call, 100) && call.node.started.elapsed().as_millis() < 4_500;
-        sleep(9_000 * u64::from(is_leaderless));
-        call.execute()
-    });
-    let store = store.edit("failover = \"never\"", "max_outage = '5s'");
-    let finished = with_pause(store)
-        .options("--fresh-keys off --rate 200 -c 10 --request-timeout 10s")
-        .run();
-    let finished = finished.expect("a run");
-    assert_ne!(finished.exit_code, 1, "{}", finished.output);
+    for (failover_ms, limit, timeout, exit_code) in [
+        (700, "1s", "1s", 0),
+        (1_400, "2s", "3s", 0),
+        (2_500, "5s", "10s", 0),
+        (20_000, "5s", "1s", 1),
+        (20_000, "5s", "4s", 1),
+    ] {
+        let store = Scripted::new(move |call| {
+            let now_ms = call.node.started.elapsed().as_millis() as u64;
+            let since_ms = has_failed_over(call, 50).then(|| {
+                call.node
+                    .data()
+                    .entry("#since".to_owned())
+                    .or_insert(now_ms.into())
+                    .as_u64()
+            });
+            sleep(
+                12_000
+                    * u64::from(
+                        since_ms
+                            .flatten()
+                            .is_some_and(|ms| now_ms < ms + failover_ms.min(12_000)),
+                    ),
+            );
+            call.execute()
+        });
+        let store = with_pause(store.edit("failover = \"never\"", &format!("max_outage = '{limit}'")));
+        store
+            .options(&format!(
+                "--fresh-keys off --rate 200 -c 10 --request-timeout {timeout}"
+            ))
+            .gets(exit_code, &[]);
+    }
+}
+
+/// Rejections do not name the leader, so clients take seconds to find it. The result may be unknown.
+fn the_search_for_the_new_leader_is_no_outage() {
+    for failover_ms in [1_100, 1_300] {
+        with_pause(store(failover_ms, "max_outage = '2s'"))
+            .options("--nodes 7 --rate 200 --request-timeout 5s")
+            .run()
+            .expect("a run")
+            .prints(&["1 failover observed"])
+            .omits("INVALID");
+    }
 }
 
 fn a_failover_far_beyond_the_declared_time_is_not_valid() {

@@ -119,6 +119,10 @@ impl Workload for LogTransactions {
         }
     }
 
+    fn on_discarded(&mut self) {
+        self.logs.on_discarded();
+    }
+
     fn on_completed(&mut self, operation: &Operation) {
         let mut unknown = Vec::new();
         for step in steps_of(operation) {
