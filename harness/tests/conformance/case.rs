@@ -388,6 +388,10 @@ impl Case {
             return case;
         }
         case.speed = Speed::generate(seed);
+        if matches!(case.workload, Workload::Cas | Workload::Table) {
+            // Otherwise too few compare-and-sets match, and no program ends, so that a run could never be valid.
+            case.time_limit_ms *= 2;
+        }
         if let Some(breakage) = case.breakage() {
             // The store has served for a while, and then fails for a while.
             (case.bug_onset_ms, case.fault_at_ms, case.heal_at_ms) = (1_800, 1_500, 1_900);
