@@ -192,6 +192,7 @@ fn record(case: &Case, options: &Options) -> TestRecord {
         environment: "process".to_owned(),
         nodes: case.nodes,
         concurrency: case.clients,
+        initial_concurrency: None,
         rate: 0.0,
         keys: 0,
         values: None,
