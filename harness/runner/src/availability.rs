@@ -13,11 +13,13 @@ use perjury_workloads::Updates;
 use crate::checkpoint::begins_fault;
 use crate::finished::FinishedTest;
 use crate::options::{Failover, MS};
-use crate::runner::WRITE_INTERVAL_NS;
 use crate::step::{DRIVER_TIMEOUT, FaultRecord, Phase};
 
 /// An outage is proven only if its attempts follow each other at least this closely.
 const MAX_UNTRIED_NS: u64 = 1_000 * MS;
+
+/// The pause between the writes that follow the final reads.
+pub(crate) const WRITE_INTERVAL_NS: u64 = 50 * MS;
 
 /// Without a declared limit, an outage of this length is worth a hint.
 const LONG_OUTAGE_NS: u64 = 5_000 * MS;

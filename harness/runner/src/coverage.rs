@@ -8,7 +8,6 @@ use perjury_nemesis::{Link, ResolvedFault, kinds};
 use perjury_verdict::requests::{Ending, Exchange};
 use perjury_workloads::{Coverage, FaultCounts, Gap, GapKind, MinimumCoverage, OutcomeCounts};
 
-use crate::faults::Stop;
 use crate::step::{ClusterView, FaultRecord};
 
 /// The total duration of one kind of fault from which an operation must succeed during it. In less time, every client may
@@ -17,6 +16,14 @@ const OPPORTUNITY_NS: u64 = 4_000_000_000;
 
 /// A process takes a moment to stop, in which it may serve fewer requests than this.
 const MIN_SERVED_WHILE_STOPPED: u64 = 5;
+
+/// A kill or a pause at the node of a request.
+pub(crate) struct Stop {
+    pub kind: &'static str,
+    /// Whether it stopped all nodes from before the request until after its response. Otherwise a client or a load balancer may have
+    /// turned to another node.
+    pub is_total: bool,
+}
 
 /// The number of active faults of one kind, and the event since which at least one was active.
 #[derive(Clone, Copy, Debug, Default)]

@@ -9,7 +9,7 @@ use perjury_checker::EventKind;
 use perjury_nemesis::{Fault, Link, Node, Plan, PlanStep, ResolvedFault, Situation, StepKind, describe};
 use perjury_verdict::{HarnessError, HarnessErrorKind};
 
-use crate::coverage::CoverageCounter;
+use crate::coverage::{CoverageCounter, Stop};
 use crate::options::{External, PermittedLoss};
 use crate::record::HistoryRecorder;
 use crate::step::{Action, FaultEffect, FaultRecord, Notice};
@@ -47,14 +47,6 @@ pub(crate) enum HealResult {
     Again,
     /// The last attempt failed.
     Failed(String),
-}
-
-/// A kill or a pause at the node of a request.
-pub(crate) struct Stop {
-    pub kind: &'static str,
-    /// Whether it stopped all nodes from before the request until after its response. Otherwise a client or a load balancer may have
-    /// turned to another node.
-    pub is_total: bool,
 }
 
 /// The parts of the runner that a fault's action needs.

@@ -43,7 +43,6 @@ use crate::script::{Script, ScriptedOperation};
 use crate::step::{Action, Answer, ClusterView, DRIVER_TIMEOUT, Input, Notice, Phase, Receipt};
 use crate::timers::{Timer, Timers};
 use comparison::Comparison;
-pub(crate) use recovery::WRITE_INTERVAL_NS;
 use recovery::WriteCheck;
 use restart::Restart;
 pub use resume::Resume;

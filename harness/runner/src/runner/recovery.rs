@@ -15,6 +15,7 @@ use perjury_verdict::{Circumstance, Failure, Incident, Recovery, RecoveryEvidenc
 use perjury_workloads::{Call, GapKind};
 
 use super::exchanges::READ_ONLY_TXN;
+use crate::availability::WRITE_INTERVAL_NS;
 use crate::clients::{OpenOperation, Purpose};
 use crate::final_reads::FinalReads;
 use crate::fresh_keys::FreshKeys;
@@ -27,8 +28,6 @@ use crate::timers::Timer;
 
 /// How long a damaged node gets to recover. After that, the final reads go to the others.
 const DAMAGED_GRACE_MS: u64 = 5_000;
-
-pub(crate) const WRITE_INTERVAL_NS: u64 = 50 * MS;
 
 /// How many of the workload's calls are generated to find a write.
 const WRITE_CANDIDATES: usize = 64;
