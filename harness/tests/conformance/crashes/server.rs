@@ -42,6 +42,8 @@ impl Values {
 
 struct Server {
     method: Method,
+    /// A restart that replied early would race with its own kill, and a replay of its image could pass.
+    is_first_start: bool,
     state: Mutex<(Values, Storage)>,
     log: File,
 }
@@ -52,6 +54,7 @@ pub fn main(method: Method, arguments: &[String]) -> io::Result<()> {
         return Err(io::Error::other("expected NAME LISTEN DISK PEERS"));
     };
     let (folder, mut values) = (Path::new(disk).join(name), Values::default());
+    let is_first_start = !folder.exists();
     fs::create_dir_all(&folder)?;
     File::open(disk)?.sync_all()?;
     let (storage, changes) = Storage::open(method, &folder)?;
@@ -60,6 +63,7 @@ pub fn main(method: Method, arguments: &[String]) -> io::Result<()> {
     }
     let server = &Server {
         method,
+        is_first_start,
         log: storage.log.try_clone()?,
         state: Mutex::new((values, storage)),
     };
@@ -101,7 +105,7 @@ impl Server {
         let mut state = self.state.lock().expect("no panic");
         let (values, storage) = &mut *state;
         let (result, is_change) = values.execute(path);
-        if is_change && self.method == Method::RepliesBeforeWrite {
+        if is_change && self.method == Method::RepliesBeforeWrite && self.is_first_start {
             reply(result);
             std::thread::sleep(LAG);
             return storage.save(path);
