@@ -1,11 +1,11 @@
 //! Describes a run's longest outage, and the failovers that did not happen.
 
+use perjury_verdict::Outage;
+
 use crate::evidence::Evidence;
 use crate::words;
 
 const MAX_FAULT_CHARS: usize = 220;
-
-const LONG_OUTAGE_NS: u64 = 5_000_000_000;
 
 /// The sentence about the longest outage, if writes were attempted.
 pub(crate) fn describe_outage(evidence: &Evidence) -> Option<String> {
@@ -22,7 +22,7 @@ pub(crate) fn describe_long_outage(evidence: &Evidence) -> Option<String> {
     let availability = &evidence.verdict.as_ref()?.availability;
     let long = availability
         .longest_outage
-        .filter(|outage| outage.lasted_ns >= LONG_OUTAGE_NS.max(evidence.end() / 4));
+        .filter(|outage| outage.lasted_ns >= Outage::LONG_NS.max(evidence.end() / 4));
     let outage = availability.undeclared_outage.or(long)?;
     Some(format!(
         ", but an outage left no successful write for {}",

@@ -42,6 +42,9 @@ pub struct Outage {
 }
 
 impl Outage {
+    /// From this length on, an outage is worth a remark.
+    pub const LONG_NS: u64 = 5_000_000_000;
+
     /// The line of a system file with which it would fail the test.
     pub fn limiting_line(self) -> String {
         format!("max_outage = \"{}s\"", (self.lasted_ns / 2_000_000_000).max(1))

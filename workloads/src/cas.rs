@@ -175,9 +175,6 @@ impl Workload for CasWorkload {
     }
 
     fn situations(&self, history: &History) -> Vec<Situation> {
-        let swaps = Situation::of_successes("successful compare-and-sets", history, |one| {
-            one.f == Function::Cas
-        });
-        vec![swaps, Situation::of_races(history)]
+        vec![Situation::of_swaps(history), Situation::of_races(history)]
     }
 }

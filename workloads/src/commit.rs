@@ -100,10 +100,6 @@ impl Workload for CommitWorkload {
     }
 
     fn situations(&self, history: &History) -> Vec<Situation> {
-        vec![Situation::of_successes(
-            "committed transactions",
-            history,
-            |one| one.f == Function::Txn,
-        )]
+        vec![Situation::of_commits(history)]
     }
 }

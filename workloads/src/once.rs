@@ -81,10 +81,6 @@ impl Workload for OnceWorkload {
     }
 
     fn situations(&self, history: &History) -> Vec<Situation> {
-        vec![Situation::of_successes(
-            "successful compare-and-sets",
-            history,
-            |one| one.f == Function::Cas,
-        )]
+        vec![Situation::of_swaps(history)]
     }
 }

@@ -96,10 +96,6 @@ impl Workload for OrdersWorkload {
     }
 
     fn situations(&self, history: &History) -> Vec<Situation> {
-        vec![Situation::of_successes(
-            "committed transactions",
-            history,
-            |one| one.f == Function::Txn,
-        )]
+        vec![Situation::of_commits(history)]
     }
 }

@@ -69,6 +69,16 @@ impl Situation {
         Situation::of_results("reads that found a value", history, "read")
     }
 
+    pub(crate) fn of_commits(history: &History) -> Self {
+        Situation::of_successes("committed transactions", history, |one| one.f == Function::Txn)
+    }
+
+    pub(crate) fn of_swaps(history: &History) -> Self {
+        Situation::of_successes("successful compare-and-sets", history, |one| {
+            one.f == Function::Cas
+        })
+    }
+
     /// The successful updates that overlapped another update of their key, or a transaction that used one of their keys.
     pub fn of_contention(history: &History, is_update: impl Fn(&Operation) -> bool) -> Self {
         let claims = history.operations.iter().flat_map(|operation| {

@@ -21,9 +21,6 @@ const MAX_UNTRIED_NS: u64 = 1_000 * MS;
 /// The pause between the writes that follow the final reads.
 pub(crate) const WRITE_INTERVAL_NS: u64 = 50 * MS;
 
-/// Without a declared limit, an outage of this length is worth a hint.
-const LONG_OUTAGE_NS: u64 = 5_000 * MS;
-
 /// A write, from its invocation to its completion.
 #[derive(Clone)]
 struct Attempt {
@@ -78,7 +75,8 @@ impl FinishedTest {
                 .is_some_and(|time| time.lasted_ns >= self.cluster.failover.assumed_ms() * MS)
         });
         let unexplained: Vec<_> = attempts.iter().filter(|one| !one.met_holder).cloned().collect();
-        let longest = longest_overlap(&periods_without_success(&unexplained, u64::MAX), &connected);
+        let outages = periods_without_success(&unexplained, u64::MAX);
+        let longest = longest_overlap(&outages, &connected);
         // The harness may have caused an outage with a load that it then reduced.
         let fitted = connected_periods(
             &faults,
@@ -93,8 +91,8 @@ impl FinishedTest {
         let limit_ms = self.cluster.max_outage_ms;
         let is_expected = self.cluster.failover != Failover::Unknown && self.test.nodes > 1;
         let may_suggest_limit = limit_ms.is_none() && self.cluster.takes_max_outage && !is_expected;
-        let undeclared = longest_overlap(&periods_without_success(&unexplained, u64::MAX), &fitted)
-            .filter(|outage| may_suggest_limit && outage.lasted_ns >= LONG_OUTAGE_NS);
+        let undeclared = longest_overlap(&outages, &fitted)
+            .filter(|outage| may_suggest_limit && outage.lasted_ns >= Outage::LONG_NS);
         if let (Some(limit_ms), Some(outage)) = (limit_ms, longest)
             && outage.lasted_ns > limit_ms.saturating_mul(MS)
         {
@@ -117,7 +115,8 @@ impl FinishedTest {
         faults: &[FaultPeriod<'_>],
         connected: &[Range<u64>],
     ) -> Option<LateFailover> {
-        let Failover::WithinMs(declared_ms) = self.cluster.failover else {
+        let (Failover::WithinMs(declared_ms), true) = (self.cluster.failover, self.cluster.takes_max_outage)
+        else {
             return None;
         };
         let isolating = faults
@@ -130,11 +129,8 @@ impl FinishedTest {
             faults,
             &Vec::from_iter(overlaps(&periods, connected)),
             limit_ms.saturating_mul(MS),
-        );
-        Some(LateFailover {
-            outage: outage.filter(|_| self.cluster.takes_max_outage)?,
-            declared_ms,
-        })
+        )?;
+        Some(LateFailover { outage, declared_ms })
     }
 
     /// The longest outage within `periods` that exceeds a limit. Any node that no fault hits may be the leader, which the clients

@@ -242,9 +242,14 @@ impl FailoverWatch {
         self.active.values().any(|fault| fault.hit.contains(&node))
     }
 
+    /// How many nodes they do.
+    pub(crate) fn count_hit(&self) -> usize {
+        (1..=self.nodes).filter(|node| self.is_hit(Node(*node))).count()
+    }
+
     /// Whether faults isolate or stop some nodes, and leave a majority.
     pub(crate) fn expects_service(&self) -> bool {
-        let hit = (1..=self.nodes).filter(|node| self.is_hit(Node(*node))).count();
+        let hit = self.count_hit();
         hit > 0 && 2 * hit < usize::from(self.nodes)
     }
 

@@ -265,6 +265,18 @@ impl Runner {
         fallback
     }
 
+    /// Takes an idle client and a plain write of it. Some clients of an external system only watch or consume.
+    pub(super) fn take_idle_writer(&mut self) -> Option<(usize, Call)> {
+        for _ in 0..self.clients.idle.len() {
+            if let Some(call) = self.choose_write(self.clients.idle[0], true) {
+                return self.clients.idle.pop_front().zip(Some(call));
+            }
+            self.options.external.as_ref()?;
+            self.clients.idle.rotate_left(1);
+        }
+        None
+    }
+
     /// Tries writes at all nodes in turn, until one is accepted or the time is up. They overlap, because
     /// followers may let a write wait.
     pub(crate) fn check_writes(&mut self, out: &mut Vec<Action>) {
@@ -278,18 +290,10 @@ impl Runner {
         }
         let (attempts, nodes) = (check.attempts, self.live_nodes());
         let has_room = self.now_ns >= check.next_ns && self.clients.busy() < nodes.len();
-        let Some(mut client) = self.clients.idle.front().copied().filter(|_| has_room) else {
+        if !has_room || self.clients.idle.is_empty() {
             return;
-        };
-        let mut write = self.choose_write(client, true);
-        // Some clients of an external system only watch or consume.
-        for _ in 1..self.clients.idle.len() {
-            if write.is_none() && self.options.external.is_some() {
-                self.clients.idle.rotate_left(1);
-                client = self.clients.idle[0];
-                write = self.choose_write(client, true);
-            }
         }
+        let write = self.take_idle_writer();
         if write.is_none() && attempts == 0 {
             // The workload only reads, or its coverage has a gap because no write ever succeeded.
             return self.finish_test(out);
@@ -300,9 +304,8 @@ impl Runner {
             check.next_ns = self.now_ns + pause_ns;
             self.timers.set(check.next_ns, Timer::Final);
         }
-        let Some(call) = write else { return };
+        let Some((client, call)) = write else { return };
         let call = self.with_writable_key(call);
-        self.clients.idle.pop_front();
         self.seen.tried_write = true;
         self.invoke_at(
             client,

@@ -3,8 +3,6 @@
 //! Ordinary clients end up waiting at the node that the fault hit. Their timeouts prove no outage, and a failover would go unnoticed.
 //! So while no write succeeds, some clients are kept for single attempts at the other nodes, in turn. Those are in the history.
 
-use perjury_nemesis::Node;
-
 use super::Runner;
 use crate::clients::Purpose;
 use crate::failover::FailoverWatch;
@@ -44,8 +42,7 @@ impl Runner {
 
     /// A declared limit also holds between the faults.
     fn may_probe_outage(&self) -> bool {
-        let is_healthy =
-            |watch: &FailoverWatch| !(1..=self.options.nodes).any(|node| watch.is_hit(Node(node)));
+        let is_healthy = |watch: &FailoverWatch| watch.count_hit() == 0;
         self.probes_outages
             && self.script.is_none()
             && (self.has_spared_majority()
@@ -126,15 +123,9 @@ impl Runner {
         let Some(&node) = nodes.get(self.stall.attempts % nodes.len().max(1)) else {
             return;
         };
-        // Some clients only watch or consume.
-        for _ in 0..self.clients.idle.len() {
-            let client = self.clients.idle[0];
-            if let Some(call) = self.choose_write(client, true) {
-                self.clients.idle.pop_front();
-                self.stall.attempts += 1;
-                return self.invoke_at(client, call, node, Purpose::OutageProbe, out);
-            }
-            self.clients.idle.rotate_left(1);
+        if let Some((client, call)) = self.take_idle_writer() {
+            self.stall.attempts += 1;
+            self.invoke_at(client, call, node, Purpose::OutageProbe, out);
         }
     }
 }

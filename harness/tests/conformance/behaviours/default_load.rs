@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::support::{count, sleep};
+use super::support::{count, now_ms, sleep};
 use crate::scripted::{Call, Scripted};
 
 trials![
@@ -11,10 +11,6 @@ trials![
     errors_at_any_rate_keep_the_default,
     a_store_without_a_leader_is_not_awaited_after_an_anomaly,
 ];
-
-fn now_ms(call: &Call<'_>) -> u64 {
-    call.node.started.elapsed().as_millis() as u64
-}
 
 fn with_default_load(store: Scripted) -> Scripted {
     Scripted {

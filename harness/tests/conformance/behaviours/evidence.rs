@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::service::{example, serve};
-use super::support::{argument, correct, count, driver, ok, sleep};
+use super::support::{argument, correct, count, driver, ok, one_node, sleep};
 use crate::scripted::Scripted;
 
 trials![
@@ -17,10 +17,6 @@ trials![
 ];
 
 const COUNTER: &str = "increment = 'POST /increment/{{ key }}/{{ value }}'";
-
-fn one_node(store: Scripted) -> Scripted {
-    store.edit("count = 3", "count = 1")
-}
 
 fn updates_have_to_contend() {
     let counter = || correct().with_lines(COUNTER).options("-w counter");

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::support::sleep;
+use super::support::{now_ms, sleep};
 use crate::scripted::{Call, Scripted};
 
 trials![
@@ -18,7 +18,7 @@ const PAUSE_MS: u64 = 2_000;
 
 /// Whether n2 leads. It does once n1 has served nothing for this long.
 fn has_failed_over(call: &Call<'_>, after_ms: u64) -> bool {
-    let (now_ms, mut data) = (call.node.started.elapsed().as_millis() as u64, call.node.data());
+    let (now_ms, mut data) = (now_ms(call), call.node.data());
     let seen_ms = data.get("#seen").and_then(|ms| ms.as_u64()).unwrap_or(now_ms);
     let is_over = data.contains_key("#over") || now_ms > seen_ms.saturating_add(after_ms);
     if is_over {
@@ -69,7 +69,7 @@ fn writes_that_wait_at_a_follower_prove_no_outage() {
         (20_000, "5s", "4s", 1),
     ] {
         let store = Scripted::new(move |call| {
-            let now_ms = call.node.started.elapsed().as_millis() as u64;
+            let now_ms = now_ms(call);
             let since_ms = has_failed_over(call, 50).then(|| {
                 call.node
                     .data()

@@ -20,14 +20,16 @@ pub fn correct() -> Scripted {
     Scripted::new(|call| call.execute()).options("--fresh-keys off")
 }
 
+pub fn one_node(store: Scripted) -> Scripted {
+    store.edit("count = 3", "count = 1")
+}
+
 /// One node, and a [driver](Scripted::with_driver).
 pub fn driver(
     operations: &'static [&str],
     respond: impl FnMut(&Value) -> Value + Clone + 'static,
 ) -> Scripted {
-    correct()
-        .edit("count = 3", "count = 1")
-        .with_driver(operations, respond)
+    one_node(correct()).with_driver(operations, respond)
 }
 
 /// A driver's response.
@@ -37,6 +39,11 @@ pub fn ok(value: impl Into<Value>) -> Value {
 
 pub fn sleep(ms: u64) {
     thread::sleep(Duration::from_millis(ms));
+}
+
+/// The age of the node that got a request.
+pub fn now_ms(call: &Call<'_>) -> u64 {
+    call.node.started.elapsed().as_millis() as u64
 }
 
 /// Counts an event of the whole cluster, apart from the keys.
