@@ -41,7 +41,7 @@ pub enum Mistake {
         run: Option<i32>,
         check: Option<i32>,
     },
-    /// The line that a hint suggests makes a correct store fail, or leads to another such hint.
+    /// The line that a hint suggests makes a correct store fail, or such hints do not end.
     WrongHint,
 }
 

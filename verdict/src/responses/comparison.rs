@@ -76,6 +76,10 @@ fn is_comparable(one: &Form, other: &Form) -> bool {
     (&one.f, one.variant, one.meaning) == (&other.f, other.variant, other.meaning)
 }
 
+fn is_same_response(one: &Form, other: &Form) -> bool {
+    (&one.status, &one.body) == (&other.status, &other.body)
+}
+
 /// Whether a function succeeds in any state of its key.
 fn is_unconditional(f: &str) -> bool {
     matches!(f, "write" | "add" | "append")
@@ -304,9 +308,17 @@ impl<'a> Comparison<'a> {
         let usual = self.usual(group.form, is_alternative)?;
         let with_value = self.with_value(group);
         // A success has nothing in common with a "not found". And if an absent key has a default, no empty result is usual.
+        // If some empty results look like the responses with a value, all should.
         let found = with_value.filter(|found| match group.form.is_error {
             true => self.rejects(group.form, |f| f == "create" || self.objects_exist),
-            false => usual.form.is_error || found.probes > 0,
+            false => {
+                usual.form.is_error
+                    || found.probes > 0
+                    || self
+                        .ranked(group.form)
+                        .iter()
+                        .any(|peer| peer.marks == found.marks)
+            }
         });
         // If the best form of an empty result or a refusal is a rejection too, none is usual.
         let success = || {
@@ -356,7 +368,7 @@ impl<'a> Comparison<'a> {
     /// The groups of chosen functions that got the same response, as an error or besides their usual one.
     fn sharing(&self, form: &Form, is_chosen: impl Fn(&str) -> bool) -> impl Iterator<Item = &Group<'a>> {
         // By its marks, a write without a previous value would equal the read of an absent key.
-        let is_same = move |other: &Form| (&other.status, &other.body) == (&form.status, &form.body);
+        let is_same = move |other: &Form| is_same_response(other, form);
         let groups = self.groups.iter();
         groups
             .filter(move |other| is_chosen(&other.form.f) && is_same(other.form))
@@ -436,6 +448,8 @@ impl<'a> Comparison<'a> {
             first.first_writes * 5 >= count(first) * 3
                 && later.first_writes == 0
                 && pair[0] != pair[1]
+                // Rejections may hit only new keys, or only old ones.
+                && pair.iter().all(|value| value.is_some_and(|value| !is_message(path == "text", value)))
                 && pair.contains(&value)
         })
     }
@@ -443,9 +457,9 @@ impl<'a> Comparison<'a> {
     /// What makes a group unusual.
     fn differences<'g>(&'g self, group: &'g Group<'a>, is_alternative: bool) -> Vec<Difference<'g>> {
         let usual = self.reference(group, is_alternative);
-        let Some(usual) = usual.filter(|usual| {
-            !(group.form.is_declared || group.is_confirmed || is_blank(group) && is_blank(usual))
-        }) else {
+        let Some(usual) =
+            usual.filter(|usual| !(group.form.is_declared || is_blank(group) && is_blank(usual)))
+        else {
             return Vec::new();
         };
         let paths = BTreeSet::from_iter(group.marks.keys().chain(usual.marks.keys()));
@@ -467,22 +481,29 @@ impl<'a> Comparison<'a> {
         })
     }
 
-    /// Those of both readings, and the usual groups of the frequent ones. If rejections are frequent, the ranking may be wrong.
+    /// Those of both readings, and the same responses to other requests. The ranking may be wrong if they are frequent, if a key that
+    /// nobody writes got one, or if the history often contradicts the usual ones. Those are then doubted too.
     pub fn doubted(&self) -> BTreeSet<usize> {
         let [likely, other] = self.readings();
-        let mut all = &likely | &other;
-        for group in Vec::from_iter(all.iter().map(|index| &self.groups[*index])) {
-            let peers =
-                (0..self.groups.len()).filter(|index| is_comparable(self.groups[*index].form, group.form));
-            let count = |is_unusual| -> u64 {
-                let chosen = peers
-                    .clone()
-                    .filter(|index| (likely.contains(index) || other.contains(index)) == is_unusual);
-                chosen.map(|index| self.groups[index].count).sum()
-            };
-            if count(true) * FREQUENT >= count(true) + count(false) {
-                all.extend(peers.filter(|index| !self.groups[*index].form.is_declared));
-            }
+        let unusual = &likely | &other;
+        let mut all = unusual.clone();
+        for Group { form, probes, .. } in unusual.iter().map(|index| &self.groups[*index]) {
+            let groups = || self.groups.iter().enumerate();
+            let peers = groups().filter(|(_, peer)| is_comparable(peer.form, form));
+            let suspicious = peers.clone().map(|(index, peer)| match unusual.contains(&index) {
+                true => peer.count,
+                false => peer.all.contradicted,
+            });
+            let is_unclear = *probes > 0 && form.meaning == Meaning::Nothing
+                || suspicious.sum::<u64>() * FREQUENT >= peers.map(|(_, peer)| peer.count).sum();
+            let doubted = groups().filter(|(_, other)| {
+                is_unclear && is_comparable(other.form, form) || is_same_response(other.form, form)
+            });
+            all.extend(
+                doubted
+                    .filter(|(_, other)| !other.form.is_declared)
+                    .map(|(index, _)| index),
+            );
         }
         all
     }
@@ -493,7 +514,7 @@ impl<'a> Comparison<'a> {
             .flat_map(|index| self.groups[*index].operations.iter().copied())
     }
 
-    /// Both forms, and the line that rejects the unusual ones. `shown` are the operations of the counterexamples.
+    /// Both forms, and the line that rejects the unusual one. `shown` are the operations of the counterexamples.
     pub fn describe(&self, unusual: &BTreeSet<usize>, shown: &BTreeSet<usize>) -> String {
         let is_alternative = *unusual != self.readings()[0];
         let groups = unusual.iter().map(|index| &self.groups[*index]);
@@ -509,10 +530,16 @@ impl<'a> Comparison<'a> {
             .iter()
             .enumerate()
             .filter(|(_, group)| group.form.meaning != Meaning::Error);
-        let (rejected, others): (Vec<_>, Vec<_>) = all.partition(|(index, _)| unusual.contains(index));
+        let (rejected, others): (Vec<_>, Vec<_>) = all
+            .partition(|(index, group)| unusual.contains(index) && group.form.status == example.form.status);
         let others = Vec::from_iter(others.into_iter().map(|(_, group)| group));
+        let doubted = Vec::from_iter(self.doubted().into_iter().map(|index| &self.groups[index]));
+        // The user answers only for the example. Another form may be unusual for a harmless reason, such as a new term.
+        let of_example = self.differences(example, is_alternative);
         let conditions = rejected.into_iter().filter_map(|(_, group)| {
-            suggestion::condition(group, &self.differences(group, is_alternative), &others)
+            let mut differences = self.differences(group, is_alternative);
+            differences.retain(|one| of_example.contains(one));
+            suggestion::condition(group, &differences, &others, &doubted)
         });
         let line = suggestion::line(example.form, self.ok, conditions.collect());
         let (f, meaning) = (&example.form.f, example.form.meaning.words());

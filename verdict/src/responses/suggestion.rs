@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value as Json;
 
 use super::comparison::{Difference, Group, may_be_identity, values_of};
-use super::{DATA, Form, MASK, Meaning, VARIES};
+use super::{DATA, Form, MASK, Meaning, VARIES, is_default};
 
 /// The expression that reads a field.
 pub(super) fn field(path: &str, name: &str) -> String {
@@ -87,6 +87,7 @@ pub(super) fn condition(
     group: &Group<'_>,
     differences: &[Difference<'_>],
     others: &[&Group<'_>],
+    doubted: &[&Group<'_>],
 ) -> Option<String> {
     let Form { f, status, .. } = group.form;
     let variable = if status.is_number() { "status" } else { "code" };
@@ -110,9 +111,14 @@ pub(super) fn condition(
             {
                 continue;
             }
+            // A list of accepted values declares them all to be successes.
+            let is_certain = |other: &&Group<'_>| {
+                other.marks.get(path).is_none_or(is_default)
+                    || !doubted.iter().any(|one| std::ptr::eq(*one, *other))
+            };
             let general = value
                 .and_then(|_| accept_only(path, &others))
-                .filter(|_| !others.is_empty());
+                .filter(|_| !others.is_empty() && others.iter().all(is_certain));
             // A flag or a code is more stable than a message, and a condition that names the successes covers unseen errors.
             // A list of positive numbers may be that of the terms so far.
             let rank = (

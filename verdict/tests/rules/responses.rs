@@ -188,7 +188,10 @@ fn a_response_that_writes_get_too_is_not_the_usual_mismatch() {
     let mut steps = with_lost_write(rejection());
     steps.push(("cas", json!([1, 100]), mismatch));
     steps.extend((101..120).map(|new| ("cas", json!([30, new]), rejection())));
-    assert_suggests(&steps, r#"ok = "json.why|default('differs') == 'differs'""#);
+    assert_suggests(
+        &steps,
+        r#"ok = "(operation != 'write' or json.fine|default(true) == true) and json.why != 'later'""#,
+    );
 }
 
 #[test]
@@ -196,10 +199,7 @@ fn a_refusal_while_the_key_held_the_expected_value_is_not_the_usual_mismatch() {
     let mismatch = json!({"fine": false, "why": "differs"});
     let mut steps = vec![("cas", json!([29, 100]), mismatch)];
     steps.extend((101..140).map(|new| ("cas", json!([30, new]), rejection())));
-    assert_suggests(
-        &after_rounds(&steps),
-        r#"ok = "json.why|default('differs') == 'differs'""#,
-    );
+    assert_suggests(&after_rounds(&steps), r#"ok = "json.why != 'later'""#);
 }
 
 #[test]
@@ -221,9 +221,15 @@ fn the_only_empty_result_or_refusal_is_unusual_if_it_also_rejects_a_write() {
 
 #[test]
 fn a_loss_stays_invalid_if_an_absent_key_looks_like_the_write_of_a_new_one() {
-    let new = || json!({"existed": false});
-    let mut steps = rounds(|value| if value == 1 { new() } else { ack() });
-    steps.extend([("read", Value::Null, new()), ("write", json!(31), new())]);
+    let existed = |flag: bool| json!({"existed": flag});
+    let mut steps = rounds(|value| existed(value > 1));
+    for value in (OTHER_KEYS..).step_by(2).take(6) {
+        steps.extend([
+            ("write", json!(value), existed(false)),
+            ("read", json!(value), found()),
+        ]);
+    }
+    steps.push(("read", Value::Null, existed(false)));
     assert_eq!(verdict(&steps[1..], false).outcome, RunOutcome::Invalid);
 }
 
@@ -283,7 +289,7 @@ fn timeouts_do_not_mark_a_new_key_because_they_hit_only_first_writes_or_only_lat
 }
 
 #[test]
-fn an_empty_result_that_is_also_a_refusal_is_unusual_only_if_the_key_held_the_expected_value() {
+fn an_empty_result_that_is_also_a_refusal_is_doubted() {
     let steps = |expected: i64| {
         after_rounds(&[
             ("cas", json!([29, 100]), json!({"fine": false, "why": "differs"})),
@@ -291,8 +297,11 @@ fn an_empty_result_that_is_also_a_refusal_is_unusual_only_if_the_key_held_the_ex
             ("read", Value::Null, rejection()),
         ])
     };
-    assert_suggests(&steps(30), r#"ok = "json.why|default('differs') == 'differs'""#);
-    assert_eq!(verdict(&steps(28), false).outcome, RunOutcome::Invalid);
+    assert_suggests(
+        &steps(30),
+        r#"ok = "(operation != 'read' or json.why is undefined) and json.why != 'later'""#,
+    );
+    assert_eq!(verdict(&steps(28), false).outcome, RunOutcome::Unknown);
 }
 
 #[test]
@@ -383,10 +392,7 @@ fn an_outage_before_the_first_write_does_not_make_its_form_the_usual_one() {
     let mut steps = vec![rejected.clone(); 15];
     steps.push(("write", json!(99), rejection()));
     steps.extend(rounds(|_| ack()).into_iter().chain([rejected]));
-    assert_suggests(
-        &steps,
-        r#"ok = "json.fine|default(true) == true and status != 404""#,
-    );
+    assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
 }
 
 #[test]
@@ -402,4 +408,40 @@ fn the_rejection_of_writes_is_not_the_usual_response_for_an_absent_key() {
     steps.extend(with_lost_write(rejection()));
     steps.push(("read", Value::Null, rejection()));
     assert_eq!(verdict(&steps, false).outcome, RunOutcome::Unknown);
+}
+
+#[test]
+fn a_response_that_is_unusual_for_one_request_is_doubted_for_all() {
+    // The only refusal, whose write took effect.
+    let steps = [
+        ("cas", json!([30, 31]), rejection()),
+        ("read", json!(31), found()),
+        ("read", Value::Null, rejection()),
+    ];
+    let mut steps = [&rounds(|_| ack()), &steps[..]].concat();
+    steps.rotate_right(1);
+    assert_eq!(verdict(&steps, false).outcome, RunOutcome::Unknown);
+}
+
+#[test]
+fn a_rejection_of_new_keys_does_not_mark_them() {
+    let mut steps = vec![("write", json!(99), json!({})), ("read", Value::Null, found())];
+    steps.extend(rounds(|_| ack()).into_iter().skip(1));
+    for value in (OTHER_KEYS..).step_by(2).take(6) {
+        steps.extend([
+            ("write", json!(value), json!({})),
+            ("read", json!(value), found()),
+        ]);
+    }
+    assert_eq!(verdict(&steps, false).outcome, RunOutcome::Unknown);
+}
+
+#[test]
+fn the_suggestion_rejects_only_forms_like_its_example() {
+    let mut steps = with_lost_write(rejection());
+    steps.extend([
+        ("write", json!(100), json!({"fine": true, "cached": true})),
+        ("read", json!(100), found()),
+    ]);
+    assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
 }

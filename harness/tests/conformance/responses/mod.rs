@@ -17,6 +17,9 @@ use crate::speed::Speed;
 
 const TIME_LIMIT: Duration = Duration::from_secs(3);
 
+/// A hint may be about only one of the store's messages.
+const MAX_HINTS: usize = 14;
+
 const ALL_FIELDS: [usize; 8] = [1, 2, 3, 4, 5, 6, 7, 8];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -250,6 +253,19 @@ impl Case {
         ) + &String::from_iter(operations.iter().map(|(f, arguments)| operation(f, arguments)))
     }
 
+    /// The line that a hint suggests "if the second is a rejection", if it is one.
+    fn suggestion(&self, folder: &Folder) -> Option<String> {
+        let output = folder.read(OUTPUT);
+        let line = |start| output.lines().map(str::trim).find(|line| line.starts_with(start));
+        let (form, [_, code, ..]) = (line("unusual (")?, &self.names);
+        let is_rejection = match self.style {
+            Style::Code => form.contains(code) && !form.contains(&format!("\"{code}\":0")),
+            Style::NoFlag if form.ends_with("{}") => true,
+            _ => self.errors.iter().any(|error| form.contains(error)),
+        };
+        line("ok = ").filter(|_| is_rejection).map(str::to_owned)
+    }
+
     /// The fields of gRPC's response to an update.
     fn fields_of_done(&self) -> &'static [usize] {
         if self.style == Style::Code {
@@ -320,20 +336,17 @@ impl Scenario for Case {
             let is_confirmed = folder.read(OUTPUT).contains(FORMS_ARE_NORMAL)
                 && test(&mut folder, FORMS_ARE_NORMAL)? == Some(1);
             outcome.mistake = (!is_confirmed).then_some(Mistake::ExcusedViolation);
-        } else if let Some(line) = suggestion(&folder).filter(|_| truth == Truth::Legal && code == Some(2))
-            && (!matches!(test(&mut folder, &line)?, Some(0 | 2)) || suggestion(&folder).is_some())
-        {
-            outcome.mistake = Some(Mistake::WrongHint);
+        } else if (truth, code) == (Truth::Legal, Some(2)) {
+            let mut followed = Vec::new();
+            while let Some(line) = self.suggestion(&folder) {
+                let is_repeated = followed.contains(&line) || followed.len() == MAX_HINTS;
+                if is_repeated || !matches!(test(&mut folder, &line)?, Some(0 | 2)) {
+                    outcome.mistake = Some(Mistake::WrongHint);
+                    break;
+                }
+                followed.push(line);
+            }
         }
         Ok(outcome.close(folder))
     }
-}
-
-fn suggestion(folder: &Folder) -> Option<String> {
-    let output = folder.read(OUTPUT);
-    let line = output
-        .lines()
-        .map(str::trim)
-        .find(|line| line.starts_with("ok = "));
-    line.map(str::to_owned)
 }
