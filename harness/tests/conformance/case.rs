@@ -659,6 +659,8 @@ impl Case {
             || (self.workload == Workload::Queue && self.is(Bug::LostWrite) && self.fault != None)
             // A model's update may be rejected in any state.
             || (self.workload.has_model() && self.is(Bug::NoWritesAfterRestart))
+            // The main phase may end before a resend is accepted.
+            || (self.is(Bug::ForgetsRequestIds) && self.has(Habit::ReadOnlyAfterRestart))
             // A limit or the load may explain these.
             || self.is(Bug::EndlessCompaction)
             || self.breakage().is_some_and(|breakage| !breakage.is_total() || self.uses(Load::ValueSize))

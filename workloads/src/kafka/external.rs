@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn some_watch_has_to_succeed_after_the_last_write() {
+    fn some_watch_has_to_return_an_event_after_the_last_write() {
         let verdict = |last: Outcome| {
             let mut builder = HistoryBuilder::default();
             let events = |revisions: &[i64]| {
@@ -464,6 +464,7 @@ mod tests {
                 (1, "write", 2, Outcome::Ok, Value::Int(2)),
                 (2, WATCH, 1, Outcome::Fail, Value::Nil),
                 (3, WATCH, 2, last, events(&[2])),
+                (4, WATCH, 3, Outcome::Ok, events(&[])),
             ];
             for (time, f, argument, outcome, result) in operations {
                 builder.invoke(0, time, f, "k", Value::Int(argument)).unwrap();

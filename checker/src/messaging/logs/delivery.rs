@@ -10,6 +10,7 @@ use super::parse::{Poll, Start};
 use super::{Analysis, Anomalies, Delivery, Terms, WATCH, key_name, node};
 use crate::anomaly::AnomalyKind;
 use crate::history::Operation;
+use crate::history::access::elements_of;
 use crate::messaging::{end_time, is_ok};
 use crate::words::{count, duration, short_value};
 
@@ -45,17 +46,19 @@ impl Open {
     }
 }
 
-/// Compaction removes old events. It does not explain why no watch succeeds any more, although there are new ones.
+/// Compaction removes old events. It does not explain why no watch returns any more of them, although there are new ones.
 fn find_no_watch(analysis: &Analysis) -> Option<String> {
     let last_success = |f: &str| {
         let mut operations = analysis.history.operations.iter();
-        let last = operations.rfind(|one| one.f.name() == f && is_ok(one));
+        let is_empty = |one: &Operation| f == WATCH && elements_of(&one.completion.value).is_empty();
+        let last = operations.rfind(|one| one.f.name() == f && is_ok(one) && !is_empty(one));
         last.map(|one| one.invoked)
             .filter(|at| at.time > analysis.healed_ns)
     };
     let Terms { send, poll, .. } = analysis.terms;
-    (*poll == WATCH && analysis.delivery != Delivery::Once && last_success(send) > last_success(poll))
-        .then(|| "No watch succeeded after the last write, which came after the last fault.".to_owned())
+    (*poll == WATCH && analysis.delivery != Delivery::Once && last_success(send) > last_success(poll)).then(
+        || "No watch returned an event after the last write, which came after the last fault.".to_owned(),
+    )
 }
 
 impl<'h> ObservedLog<'h> {

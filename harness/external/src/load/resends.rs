@@ -79,6 +79,8 @@ pub struct Resends {
 struct Restart {
     /// The node, if it serves clients.
     node: Option<Node>,
+    /// Whether it was in the main phase, so that the run needs a resend after it.
+    is_in_main: bool,
     /// The operations from before it.
     acknowledged: Vec<Request>,
     indeterminate: Vec<Request>,
@@ -211,6 +213,7 @@ impl Resends {
             acknowledged.sort_by_cached_key(|one| all.iter().filter(|other| other.key == one.key).count());
             self.restarts.push(Restart {
                 node,
+                is_in_main: self.phase == Phase::Main,
                 acknowledged: acknowledged.into_iter().take(count).cloned().collect(),
                 indeterminate: std::mem::take(&mut self.indeterminate),
             });
@@ -222,8 +225,9 @@ impl Resends {
         let is_served = |restart: &mut Restart| restart.node.is_none_or(|own| own == node);
         let mut due = Vec::new();
         for mut restart in Vec::from_iter(self.restarts.extract_if(.., is_served)) {
+            self.counts.get_or_insert_default().has_restart |= restart.is_in_main;
             match self.phase {
-                Phase::Main => self.counts.get_or_insert_default().has_restart = true,
+                Phase::Main => {}
                 // An operation must not take effect during the final reads.
                 Phase::Heal | Phase::Recover => restart.indeterminate.clear(),
                 _ => continue,
@@ -493,8 +497,10 @@ mod tests {
                 );
             }
             assert_eq!(
-                resends.counts.map(|counts| counts.after_restart),
-                Some(expected.len() as u64)
+                resends
+                    .counts
+                    .map(|counts| (counts.has_restart, counts.after_restart)),
+                Some((true, expected.len() as u64))
             );
         }
     }
