@@ -243,6 +243,9 @@ pub struct Requests {
     /// The nodes that kept responding to writes at the end with a server error that no healthy follower gave, with that error.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failing_writes: BTreeMap<Node, String>,
+    /// The nodes that kept failing a function at the end which they had served and all other nodes serve, with it and the error.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub stopped_serving: BTreeMap<Node, (String, String)>,
     /// By function and node: how many requests were served before any fault, and how many there were.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub before_faults: BTreeMap<String, BTreeMap<Node, (u64, u64)>>,

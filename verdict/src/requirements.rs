@@ -25,7 +25,7 @@ pub(crate) struct Requirement {
     pub missing: fn(&Observations) -> Vec<String>,
 }
 
-pub(crate) static REQUIREMENTS: [Requirement; 13] = [
+pub(crate) static REQUIREMENTS: [Requirement; 14] = [
     Requirement {
         needs: "A model agreed with the system while calls were made one at a time.",
         gap: GapKind::WrongModel,
@@ -187,6 +187,18 @@ pub(crate) static REQUIREMENTS: [Requirement; 13] = [
             stopped
                 .chain(followers.map(|(node, error)| format!("writes kept failing at {node}: {error}")))
                 .collect()
+        },
+    },
+    Requirement {
+        needs: "No node ended by failing a request that it had served, and that two or more other nodes all serve.",
+        gap: GapKind::LastingErrors,
+        needs_complete_run: true,
+        missing: |run| {
+            let stopped = run.requests.stopped_serving.iter();
+            let lines = stopped.map(|(node, (f, error))| {
+                format!("{node} has stopped serving {f} requests, unlike the other nodes: {error}")
+            });
+            lines.collect()
         },
     },
     Requirement {

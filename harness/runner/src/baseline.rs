@@ -31,6 +31,8 @@ pub(crate) struct Baseline {
     written_keys: BTreeMap<String, VecDeque<Key>>,
     /// By function: a read that finds data after the faults, and its node. Some nodes serve only keys that exist.
     pub(crate) served_reads: BTreeMap<String, (Node, Call)>,
+    /// By function and node: the last call that failed, unless one has succeeded since in the main phase.
+    pub(crate) failed_calls: BTreeMap<String, BTreeMap<Node, Call>>,
 }
 
 impl Baseline {

@@ -10,6 +10,12 @@ const TOLERANCE: f64 = 0.75;
 /// After a failure, it has to get this far ahead. A node that serves half of its former share practically never does.
 const LEAD: f64 = 24.0;
 
+/// A series passes once this many of its failures have also occurred at a peer, and two more for each that has not.
+const MIN_SHARED_FAILURES: u64 = 3;
+
+/// A series expects at least this share of successes, however few there were earlier. Its requests do not contend.
+const MIN_SHARE: f64 = 0.5;
+
 /// Where the requests of a series go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
@@ -19,6 +25,8 @@ pub(crate) enum Target {
     Leader,
     /// A node that may reject them, but not with a new server error.
     Follower,
+    /// A node that has served them, and failed its last one. A request has failed if all other nodes then serve one.
+    Suspect,
     /// Any node that serves the call which the request needs, and then the request: a compare-and-set after a write, or a release.
     Pair,
 }
@@ -38,8 +46,10 @@ pub(crate) struct Series {
     lead: f64,
     /// While it looks for the leader: the key, and the number of nodes that have failed it.
     pub search: Option<(Key, u16)>,
-    /// After a refusal: the node that gets the next request, to show whether it would refuse too.
+    /// After a failure: the node that gets the next request, to show whether it would fail too.
     pub peer: Option<Node>,
+    /// How often a peer did.
+    shared_failures: u64,
     /// The first call of a pair, once it has succeeded.
     pub first: Option<Call>,
     pub error: String,
@@ -62,6 +72,7 @@ impl Series {
             lead: 0.0,
             search: None,
             peer: None,
+            shared_failures: 0,
             first: None,
             error: String::new(),
             due_ns: Some(0),
@@ -85,23 +96,32 @@ impl Series {
                 }
             }
         }
-        let share = TOLERANCE * self.earlier_share;
-        let change = if error.is_none() {
-            1.0
-        } else {
-            -share / (1.0 - share)
-        };
-        self.lead = (self.lead + change).max(0.0);
-        (self.served, self.requests) = (self.served + u64::from(error.is_none()), self.requests + 1);
+        self.add(error.is_none());
     }
 
-    /// Counts a definite failure that the store's state may explain. It does, unless another of these nodes then serves.
-    pub fn count_refusal(&mut self, error: &str, nodes: &[Node]) {
-        error.clone_into(&mut self.error);
+    fn expected_share(&self) -> f64 {
+        self.earlier_share.max(MIN_SHARE)
+    }
+
+    fn add(&mut self, is_served: bool) {
+        let share = TOLERANCE * self.expected_share();
+        self.lead = (self.lead + if is_served { 1.0 } else { -share / (1.0 - share) }).max(0.0);
+        (self.served, self.requests) = (self.served + u64::from(is_served), self.requests + 1);
+    }
+
+    /// Counts a result at its node or at a peer. A failure counts only if each of the other `nodes` then serves.
+    pub fn count_with_peers(&mut self, error: Option<&str>, nodes: &[Node]) {
+        let asked = self.peer.take();
+        match (asked, error) {
+            (None, None) => return self.add(true),
+            (None, Some(error)) => error.clone_into(&mut self.error),
+            (Some(_), None) => {}
+            (Some(_), Some(_)) => return self.shared_failures += 1,
+        }
         let mut peers = nodes.iter().copied().filter(|node| *node != self.node);
-        self.peer = peers.next().filter(|_| self.target == Target::Node);
+        self.peer = peers.find(|node| Some(*node) > asked);
         if self.peer.is_none() {
-            self.count_at_peer(false);
+            self.add(false);
         }
     }
 
@@ -113,26 +133,29 @@ impl Series {
         }
     }
 
-    pub fn count_at_peer(&mut self, has_served: bool) {
-        self.peer = None;
-        (self.served, self.requests) = (self.served + u64::from(!has_served), self.requests + 1);
+    fn failures(&self) -> u64 {
+        self.requests - self.served
     }
 
     pub fn is_flawless(&self) -> bool {
-        self.served == self.requests
+        self.failures() == 0
     }
 
     /// Whether it can end. Without a failure, that takes `enough` requests.
     pub fn has_passed(&self, enough: u64) -> bool {
         match self.is_flawless() {
+            // Only a leader may serve the request, or the store's state may forbid it.
+            _ if self.shared_failures >= MIN_SHARED_FAILURES + 2 * self.failures() => true,
             _ if self.needs_one => self.served > 0,
             true => self.served >= enough,
-            false => self.lead >= LEAD * self.earlier_share,
+            false => self.lead >= LEAD * self.expected_share(),
         }
     }
 
     /// Whether it has failed, if its time is up.
     pub fn is_worse(&self) -> bool {
-        (self.served as f64) < TOLERANCE * self.earlier_share * self.requests.max(1) as f64
+        let is_open = (self.target == Target::Suspect || self.shared_failures > 0)
+            && self.failures() <= self.shared_failures.max(1);
+        !is_open && (self.served as f64) < TOLERANCE * self.expected_share() * self.requests.max(1) as f64
     }
 }

@@ -1,7 +1,8 @@
 //! Compares how an external system serves after the faults with how it served before them.
 //!
 //! One success shows nothing about other nodes or requests, so each gets a series. The reads come first, and are in the history
-//! unless they may lag. The writes follow the last write, and are not.
+//! unless they may lag. The writes follow the last write, and are not. Neither are the requests at a node that seems to have
+//! stopped serving them.
 
 use std::collections::BTreeSet;
 
@@ -67,7 +68,7 @@ impl Runner {
         };
         let mut series = Vec::new();
         for f in BTreeSet::from_iter(requests.earlier_successes().filter_map(|one| one.f.as_deref())) {
-            let is_repeatable = !self.has_own_operations() && REPEATABLE.contains(&f);
+            let is_repeatable = self.is_repeatable(f);
             // If the file does not recognize a mismatch, that looks like an error.
             let is_readable = f != "cas"
                 || requests
@@ -91,6 +92,7 @@ impl Runner {
             .filter(|node| has_leader && *node != leader);
         series.extend(followers.map(|node| Series::new(last, node, Target::Follower, 0.0, true)));
         series.retain(|one| one.f != last || one.target != Target::Leader || !one.needs_one);
+        series.extend(self.plan_suspects(&series));
         if self.late_swaps() == Some(0) {
             series.push(Series::new("cas", leader, Target::Pair, 0.0, true));
         }
@@ -98,6 +100,42 @@ impl Runner {
             series.push(Series::new(RELEASE, leader, Target::Pair, 0.0, true));
         }
         self.begin_comparison(series, out);
+    }
+
+    /// Series for the requests that a node has served and then failed, unless they are `planned` at each node. With fewer than two
+    /// other nodes, the one that serves them may be the leader.
+    fn plan_suspects(&self, planned: &[Series]) -> Vec<Series> {
+        let (requests, nodes) = (&self.seen.requests, self.serving_nodes());
+        if requests.followers_reject || nodes.len() < 3 || self.restart.is_some() {
+            return Vec::new();
+        }
+        let mut series = Vec::new();
+        for (f, failed) in &self.baseline.failed_calls {
+            if planned
+                .iter()
+                .any(|one| one.f == *f && one.target == Target::Node)
+            {
+                continue;
+            }
+            for (node, call) in failed.iter().filter(|(node, _)| nodes.contains(node)) {
+                let mut own = requests.exchanges.iter().filter(|one| one.node == *node);
+                if own.any(|one| one.f.as_ref() == Some(f) && one.is_served()) {
+                    let is_repeatable =
+                        self.is_repeatable(f) || !self.is_update(call) && self.workload.blocks_ms(call) == 0;
+                    let share = requests.earlier_share(f);
+                    series.push(Series::new(f, *node, Target::Suspect, share, !is_repeatable));
+                }
+            }
+        }
+        series
+    }
+
+    fn is_repeatable(&self, f: &str) -> bool {
+        !self.has_own_operations() && REPEATABLE.contains(&f)
+    }
+
+    fn is_update(&self, call: &Call) -> bool {
+        self.workload.updates().includes(&call.f, &call.value)
     }
 
     /// How many compare-and-sets have succeeded since the last fault, if there was one and the workload has them. Mismatches
@@ -135,6 +173,7 @@ impl Runner {
     /// Whether a request of a series is in the history. Nothing would wait for a replica that has fallen behind again.
     pub(super) fn records_comparison(&self, call: &Call) -> bool {
         !call.writes()
+            && self.write_check.is_none()
             && self
                 .options
                 .external
@@ -252,12 +291,24 @@ impl Runner {
                 ..scan
             });
         }
-        let call = self.find_call(client, |call| function_of(call) == series.f)?;
+        let failed = self.baseline.failed_calls.get(&series.f);
+        if let Some(failed) = failed.and_then(|failed| failed.get(&series.node))
+            && series.target == Target::Suspect
+            && (!self.is_update(failed) || series.f == RELEASE)
+        {
+            // Unlike an update, it can be sent again.
+            let served = self.baseline.served_reads.get(&series.f);
+            return Some(served.map_or(failed, |(_, call)| call).clone());
+        }
+        // Some clients only watch or consume.
+        let mut generators = [client].into_iter().chain(0..self.clients.active);
+        let call =
+            generators.find_map(|client| self.find_call(client, |call| function_of(call) == series.f))?;
         let mut call = self.with_writable_key(call);
         // The workload does not learn the results, so it drifts towards requests that the store may never have served.
         let f = if series.f == "delete" { "write" } else { &series.f };
         let known = self.baseline.written_key(f, self.clients.attempts);
-        let known = known.filter(|_| REPEATABLE.contains(&f) && !self.has_own_operations());
+        let known = known.filter(|_| self.is_repeatable(f));
         if let Some(key) = series.search.as_ref().map(|(key, _)| key.clone()).or(known) {
             call.key = key;
         }
@@ -315,6 +366,8 @@ impl Runner {
             let error = end.error.as_deref().filter(|error| !is_legal(error));
             // A queue may be full.
             let is_refusal = series.needs_one && end.outcome == Outcome::Fail && f != "delete";
+            let nodes = self.serving_nodes();
+            let has_peers = matches!(series.target, Target::Node | Target::Suspect) && nodes.len() > 1;
             match error {
                 _ if series.target == Target::Pair => {
                     // A lease may have ended.
@@ -323,8 +376,15 @@ impl Runner {
                     series.error = end.error.as_deref().unwrap_or(&series.error).to_owned();
                     self.has_late_swap |= series.served > 0;
                 }
-                _ if series.peer.is_some() => series.count_at_peer(error.is_none()),
-                Some(error) if is_refusal => series.count_refusal(error, &self.serving_nodes()),
+                Some(_) if is_refusal && series.peer.is_none() && !has_peers => {
+                    series.count(&request.call.key, None, self.options.nodes);
+                }
+                _ if series.target == Target::Suspect
+                    || series.peer.is_some()
+                    || is_refusal && error.is_some() =>
+                {
+                    series.count_with_peers(error, &nodes);
+                }
                 _ => series.count(&request.call.key, error, self.options.nodes),
             }
             let due_ns = self.now_ns + if series.is_flawless() { 0 } else { PAUSE_NS };
@@ -407,6 +467,9 @@ impl Runner {
                     series.error
                 );
                 self.add_gap(GapKind::LastingErrors, message);
+            } else if series.target == Target::Suspect && series.is_worse() {
+                let stopped = &mut self.seen.requests.stopped_serving;
+                stopped.insert(series.node, (series.f.clone(), series.error.clone()));
             } else if series.target != Target::Pair && series.is_worse() {
                 self.seen.failures.push(Failure::Degraded {
                     node: (series.target == Target::Node).then_some(series.node),

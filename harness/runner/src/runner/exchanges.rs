@@ -31,6 +31,9 @@ const MAX_REPROBES: u32 = 2;
 /// The time between two rounds of probes, during the main phase and during final reads that fail.
 const ROUND_INTERVAL_NS: u64 = 250 * MS;
 
+/// How long after a node's next response it may still execute a dequeue that timed out. The checker of queues assumes the same.
+const LATE_DEQUEUE_NS: u64 = 2_000 * MS;
+
 /// The function under which transactions without a write are recorded.
 pub(super) const READ_ONLY_TXN: &str = "read-only txn";
 
@@ -142,6 +145,12 @@ impl Runner {
         if self.phase == Phase::Main && self.faults.records().is_empty() {
             self.seen.requests.count_early(&exchange);
         }
+        if !exchange.is_served() {
+            let failed = self.baseline.failed_calls.entry(f.to_owned()).or_default();
+            failed.insert(asked, open.call.clone());
+        } else if let (Phase::Main, Some(failed)) = (self.phase, self.baseline.failed_calls.get_mut(f)) {
+            failed.remove(&asked);
+        }
         if stage == Stage::Healthy {
             self.baseline.on_early_answer(asked, &open.call, exchange.ending);
         }
@@ -225,6 +234,28 @@ impl Runner {
         self.watch
             .iter_mut()
             .for_each(|watch| watch.followers_reject = reject);
+    }
+
+    /// Until when a probe from the start may still take effect, if that is in the future. It may be a dequeue that ignores its key,
+    /// and the history would not explain where the message went.
+    pub(crate) fn late_probes_end_ns(&self) -> Option<u64> {
+        let probes = self
+            .seen
+            .requests
+            .of(Stage::Start)
+            .filter(|_| self.probes_with_writes());
+        let unanswered = probes
+            .clone()
+            .filter(|one| one.ending == Ending::Info && !one.has_response());
+        let next_responses = unanswered.filter_map(|lost| {
+            let served = probes
+                .clone()
+                .find(|one| one.node == lost.node && one.ending == Ending::Ok)?;
+            [served.first_at, served.last_at]
+                .into_iter()
+                .find(|at_ns| *at_ns > lost.last_at)
+        });
+        Some(next_responses.max()? + LATE_DEQUEUE_NS).filter(|end_ns| self.now_ns < *end_ns)
     }
 
     /// Whether the test can begin: all nodes serve, or one of an external system does and the others keep rejecting.

@@ -178,6 +178,8 @@ impl Runner {
             self.finish_test(out);
         } else if !self.started || self.is_start_held {
             // Wait for the environment.
+        } else if let Some(until_ns) = self.late_probes_end_ns().filter(|_| !self.is_due()) {
+            self.timers.set(until_ns, Timer::Final);
         } else if self.script.is_some() || self.is_opening() || self.is_available(out) {
             match self.workload.rounds() {
                 Some(_) => self.continue_opening(out),

@@ -1,12 +1,18 @@
 //! What a cluster has to show after a kill.
 
-use super::support::{Flag, correct, sleep};
+use serde_json::Value;
+
+use super::support::{Flag, correct, count, now_ms, sleep};
+use crate::scripted::{Call, Scripted};
 
 trials![
     a_node_has_to_be_ready_again,
     a_role_without_clients_has_to_listen_again,
     processes_are_restarted_in_the_order_of_the_file,
     a_fault_after_the_time_limit_is_a_gap,
+    a_node_has_to_keep_serving_what_the_others_serve,
+    a_former_leader_may_reject_writes,
+    a_late_probe_takes_no_message,
 ];
 
 fn a_node_has_to_be_ready_again() {
@@ -64,4 +70,51 @@ fn processes_are_restarted_in_the_order_of_the_file() {
 
 fn a_fault_after_the_time_limit_is_a_gap() {
     correct().kill(9000, &["n2"]).gets(2, &["fault-not-injected"]);
+}
+
+/// It rejects a write if `rejects` holds for the node and its age in milliseconds.
+fn rejecting_writes(rejects: fn(&str, u64) -> bool) -> Scripted {
+    let store =
+        Scripted::new(
+            move |call| match call.f == "write" && rejects(&call.node.name, now_ms(call)) {
+                true => Some((421, Value::Null)),
+                false => call.execute(),
+            },
+        );
+    store.options("--fresh-keys off -t 3s")
+}
+
+/// The node breaks before the run has shown that all nodes serve writes at the same time.
+fn a_node_has_to_keep_serving_what_the_others_serve() {
+    rejecting_writes(|node, age_ms| node == "n2" && age_ms > 600 || node == "n3" && age_ms < 600)
+        .gets(2, &["lasting-errors"])
+        .prints(&["n2 has stopped serving write requests"]);
+}
+
+fn a_former_leader_may_reject_writes() {
+    rejecting_writes(|node, age_ms| node != if age_ms < 600 { "n2" } else { "n3" }).gets(0, &[]);
+}
+
+/// The queue has no keys, and executes its first dequeue long after the probe has timed out.
+fn a_late_probe_takes_no_message() {
+    let store = Scripted::new(|call| {
+        if count(call.node, "request") == 1 {
+            sleep(2_500);
+        }
+        // Messages have to be waiting by then.
+        sleep(if call.f == "dequeue" { 200 } else { 0 });
+        let arguments = call.arguments.clone();
+        Call {
+            key: "queue",
+            arguments,
+            ..*call
+        }
+        .execute()
+    });
+    store
+        .with_client(
+            "enqueue = 'POST /enqueue/{{ key }}/{{ value }}'\ndequeue = ['POST /dequeue/{{ key }}', 'json']",
+        )
+        .options("-w queue --keys 1 -t 4s --request-timeout 1s")
+        .gets(0, &["valid queue"]);
 }
