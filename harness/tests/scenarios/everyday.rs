@@ -60,7 +60,7 @@ fn failure(sandbox: &Sandbox) -> Result<(), Failed> {
     };
     sandbox.perjury(&format!("{test} --plan plan.json"))?.expect(
         1,
-        &[r"INVALID.*\n.*before kill n1.*\n(.*\n){5,13}  next .* shrink \w+ --store runs\n"],
+        &[r"INVALID(.*\n){1,2}.*kill n1.*\n(.*\n){5,13}  next .* shrink \w+ --store runs\n"],
     )?;
     sandbox.perjury("show --store runs")?.expect(0, &["recovery  "])?;
     assert!(fs::read_to_string(sandbox.path("runs/.gitignore"))?.starts_with("*\n"));

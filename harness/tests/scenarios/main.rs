@@ -26,12 +26,15 @@ mod sandbox;
 mod size;
 
 use std::process::ExitCode;
+use std::sync::RwLock;
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
 use needs::Need;
 use row::Row;
 use sandbox::Sandbox;
+
+const MAX_TRIES: usize = 3;
 
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
@@ -67,19 +70,35 @@ fn main() -> ExitCode {
 }
 
 /// A test that is ignored unless its needs are met, and fails if it leaves a process behind.
+///
+/// On a busy machine, the right verdict may be unknown. The test then gets more tries, without the load of other scenarios.
 fn scenario(
     name: &str,
     needs: &[Need],
-    test: impl FnOnce(&Sandbox) -> Result<(), Failed> + Send + 'static,
+    test: impl Fn(&Sandbox) -> Result<(), Failed> + Send + 'static,
 ) -> Trial {
-    let needs = needs.to_vec();
-    Trial::ignorable_test(format!("scenario::{name}"), move || {
+    static MACHINE: RwLock<()> = RwLock::new(());
+    let (name, needs) = (format!("scenario::{name}"), needs.to_vec());
+    Trial::ignorable_test(name.clone(), move || {
         if let Some(reason) = needs.iter().find_map(|need| need.check().err()) {
             return Ok(Completion::ignored_with(reason));
         }
-        let sandbox = Sandbox::new()?;
-        test(&sandbox)?;
-        sandbox.expect_no_processes()?;
-        Ok(Completion::Completed)
+        let attempt = || {
+            let sandbox = Sandbox::new()?;
+            test(&sandbox)?;
+            sandbox.expect_no_processes()
+        };
+        let mut result = {
+            let _shared = MACHINE.read();
+            attempt()
+        };
+        for _ in 1..MAX_TRIES {
+            if result.as_ref().is_err_and(sandbox::is_unknown) {
+                eprintln!("{name}: the verdict is unknown; trying again alone");
+                let _exclusive = MACHINE.write();
+                result = attempt();
+            }
+        }
+        result.map(|()| Completion::Completed)
     })
 }

@@ -183,6 +183,13 @@ impl Outcome {
     }
 }
 
+/// Whether a test failed because a command exited with 2.
+pub fn is_unknown(failure: &Failed) -> bool {
+    failure
+        .message()
+        .is_some_and(|text| text.starts_with("exit 2 instead of"))
+}
+
 pub fn example(name: &str) -> PathBuf {
     let default = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
     Path::new(&std::env::var_os("SCENARIO_EXAMPLES").unwrap_or(default.into())).join(name)
