@@ -13,9 +13,6 @@ const LEAD: f64 = 24.0;
 /// A series passes once this many of its failures have also occurred at a peer, and two more for each that has not.
 const MIN_SHARED_FAILURES: u64 = 3;
 
-/// A series expects at least this share of successes, however few there were earlier. Its requests do not contend.
-const MIN_SHARE: f64 = 0.5;
-
 /// Where the requests of a series go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
@@ -44,11 +41,11 @@ pub(crate) struct Series {
     pub requests: u64,
     /// The successes beyond those that the failures call for, since the worst point.
     lead: f64,
-    /// While it looks for the leader: the key, and the number of nodes that have failed it.
+    /// While it looks for the leader or asks peers: the key, and the number of nodes that have failed it.
     pub search: Option<(Key, u16)>,
     /// After a failure: the node that gets the next request, to show whether it would fail too.
     pub peer: Option<Node>,
-    /// How often a peer did.
+    /// How often the peers have explained a failure.
     shared_failures: u64,
     /// The first call of a pair, once it has succeeded.
     pub first: Option<Call>,
@@ -99,29 +96,29 @@ impl Series {
         self.add(error.is_none());
     }
 
-    fn expected_share(&self) -> f64 {
-        self.earlier_share.max(MIN_SHARE)
-    }
-
     fn add(&mut self, is_served: bool) {
-        let share = TOLERANCE * self.expected_share();
+        let share = TOLERANCE * self.earlier_share;
         self.lead = (self.lead + if is_served { 1.0 } else { -share / (1.0 - share) }).max(0.0);
         (self.served, self.requests) = (self.served + u64::from(is_served), self.requests + 1);
     }
 
-    /// Counts a result at its node or at a peer. A failure counts only if each of the other `nodes` then serves.
-    pub fn count_with_peers(&mut self, error: Option<&str>, nodes: &[Node]) {
+    /// Counts a result at its node, or at one of the other `nodes`. They get a request for the key that failed, and the failure counts
+    /// if one of them serves it. A suspect may be a follower, so its failure counts only if all do.
+    pub fn count_with_peers(&mut self, key: &Key, error: Option<&str>, nodes: &[Node]) {
         let asked = self.peer.take();
         match (asked, error) {
             (None, None) => return self.add(true),
             (None, Some(error)) => error.clone_into(&mut self.error),
-            (Some(_), None) => {}
-            (Some(_), Some(_)) => return self.shared_failures += 1,
+            _ => {}
         }
+        let is_settled = asked.is_some() && error.is_some() == (self.target == Target::Suspect);
         let mut peers = nodes.iter().copied().filter(|node| *node != self.node);
-        self.peer = peers.find(|node| Some(*node) > asked);
-        if self.peer.is_none() {
-            self.add(false);
+        self.peer = peers.find(|node| Some(*node) > asked).filter(|_| !is_settled);
+        self.search = self.peer.map(|_| (key.clone(), 0));
+        match (self.peer, error) {
+            (Some(_), _) => {}
+            (None, Some(_)) => self.shared_failures += 1,
+            (None, None) => self.add(false),
         }
     }
 
@@ -148,7 +145,7 @@ impl Series {
             _ if self.shared_failures >= MIN_SHARED_FAILURES + 2 * self.failures() => true,
             _ if self.needs_one => self.served > 0,
             true => self.served >= enough,
-            false => self.lead >= LEAD * self.expected_share(),
+            false => self.lead >= LEAD * self.earlier_share,
         }
     }
 
@@ -156,6 +153,6 @@ impl Series {
     pub fn is_worse(&self) -> bool {
         let is_open = (self.target == Target::Suspect || self.shared_failures > 0)
             && self.failures() <= self.shared_failures.max(1);
-        !is_open && (self.served as f64) < TOLERANCE * self.expected_share() * self.requests.max(1) as f64
+        !is_open && (self.served as f64) < TOLERANCE * self.earlier_share * self.requests.max(1) as f64
     }
 }

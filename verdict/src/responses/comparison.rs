@@ -530,17 +530,21 @@ impl<'a> Comparison<'a> {
             .iter()
             .enumerate()
             .filter(|(_, group)| group.form.meaning != Meaning::Error);
-        let (rejected, others): (Vec<_>, Vec<_>) = all
-            .partition(|(index, group)| unusual.contains(index) && group.form.status == example.form.status);
-        let others = Vec::from_iter(others.into_iter().map(|(_, group)| group));
-        let doubted = Vec::from_iter(self.doubted().into_iter().map(|index| &self.groups[index]));
-        // The user answers only for the example. Another form may be unusual for a harmless reason, such as a new term.
+        // The user answers only for the example. Another form may be unusual because of a bug, or of a new term.
         let of_example = self.differences(example, is_alternative);
-        let conditions = rejected.into_iter().filter_map(|(_, group)| {
+        let shared = |group| {
             let mut differences = self.differences(group, is_alternative);
             differences.retain(|one| of_example.contains(one));
-            suggestion::condition(group, &differences, &others, &doubted)
+            differences
+        };
+        let (rejected, others): (Vec<_>, Vec<_>) = all.partition(|(index, group)| {
+            unusual.contains(index) && group.form.status == example.form.status && !shared(*group).is_empty()
         });
+        let others = Vec::from_iter(others.into_iter().map(|(_, group)| group));
+        let doubted = Vec::from_iter(self.doubted().into_iter().map(|index| &self.groups[index]));
+        let conditions = rejected
+            .into_iter()
+            .filter_map(|(_, group)| suggestion::condition(group, &shared(group), &others, &doubted));
         let line = suggestion::line(example.form, self.ok, conditions.collect());
         let (f, meaning) = (&example.form.f, example.form.meaning.words());
         let problem = match self.rejected_update(example).map(|update| &update.form.f) {

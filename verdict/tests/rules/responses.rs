@@ -445,3 +445,13 @@ fn the_suggestion_rejects_only_forms_like_its_example() {
     ]);
     assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
 }
+
+#[test]
+fn the_suggestion_hides_no_other_unusual_form() {
+    let state = |state: &str| json!({"state": state});
+    let mut steps = rounds(|_| state("stored"));
+    for (value, body) in [(97, state("busy")), (98, state("busy")), (99, state("merged"))] {
+        steps.extend([("write", json!(value), body), ("read", json!(30), found())]);
+    }
+    assert_suggests(&steps, r#"ok = "json.state != 'busy'""#);
+}

@@ -225,7 +225,6 @@ impl Resends {
         let is_served = |restart: &mut Restart| restart.node.is_none_or(|own| own == node);
         let mut due = Vec::new();
         for mut restart in Vec::from_iter(self.restarts.extract_if(.., is_served)) {
-            self.counts.get_or_insert_default().has_restart |= restart.is_in_main;
             match self.phase {
                 Phase::Main => {}
                 // An operation must not take effect during the final reads.
@@ -233,6 +232,7 @@ impl Resends {
                 _ => continue,
             }
             due.extend(restart.acknowledged.into_iter().chain(restart.indeterminate));
+            self.counts.get_or_insert_default().has_restart |= restart.is_in_main && !due.is_empty();
         }
 
         if self.accepts_updates && self.phase == Phase::Main {
@@ -500,7 +500,7 @@ mod tests {
                 resends
                     .counts
                     .map(|counts| (counts.has_restart, counts.after_restart)),
-                Some((true, expected.len() as u64))
+                Some((!expected.is_empty(), expected.len() as u64))
             );
         }
     }

@@ -11,6 +11,7 @@ use perjury_checker::{Function, Outcome, Value};
 use perjury_nemesis::Node;
 use perjury_verdict::requests::{Ending, Exchange, Stage};
 use perjury_verdict::{Circumstance, Failure, Incident};
+use perjury_workloads::kafka::{COMPACTED, WATCH};
 use perjury_workloads::lock::{ACQUIRE, RELEASE};
 use perjury_workloads::scan::{DELETE_RANGE, SCAN};
 use perjury_workloads::{Call, GapKind};
@@ -361,7 +362,8 @@ impl Runner {
                 _ if f == DELETE_RANGE => self
                     .last_exchange(series)
                     .is_some_and(|one| one.has_response() && !one.may_be_server_error()),
-                _ => error == PRECONDITION_FAILED,
+                // A node may keep less history than the others.
+                _ => error == PRECONDITION_FAILED || f == WATCH && error == COMPACTED,
             };
             let error = end.error.as_deref().filter(|error| !is_legal(error));
             // A queue may be full.
@@ -383,7 +385,7 @@ impl Runner {
                     || series.peer.is_some()
                     || is_refusal && error.is_some() =>
                 {
-                    series.count_with_peers(error, &nodes);
+                    series.count_with_peers(&request.call.key, error, &nodes);
                 }
                 _ => series.count(&request.call.key, error, self.options.nodes),
             }

@@ -16,6 +16,7 @@ trials![
     inferred_offsets_prove_no_violation,
     transactions_must_be_atomic,
     watches_must_not_miss_events,
+    a_node_may_keep_less_history_than_the_others,
     fencing_tokens_must_increase,
     a_drivers_false_is_no_granted_lock,
     ids_must_be_unique_after_a_restart,
@@ -219,6 +220,18 @@ fn watches_must_not_miss_events() {
     compacted(None).gets(0, &["valid watch"]);
     compacted(Some(Bug::SkipsCompacted)).gets(1, &[".*missed event"]);
     broker("watch", Some(Bug::Coalesces)).gets(1, &[".*missed event"]);
+}
+
+fn a_node_may_keep_less_history_than_the_others() {
+    let mut store = broker("watch", None);
+    let respond = store.respond;
+    store.respond = Arc::new(move |call| {
+        match call.f == "watch" && call.node.is_restarted && argument(call) == 1 && call.key != "probe" {
+            true => Some((410, "compacted".into())),
+            false => respond(call),
+        }
+    });
+    store.kill(1000, &["n2"]).gets(0, &["valid watch"]);
 }
 
 fn fencing_tokens_must_increase() {

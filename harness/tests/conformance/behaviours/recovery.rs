@@ -12,6 +12,7 @@ trials![
     a_fault_after_the_time_limit_is_a_gap,
     a_node_has_to_keep_serving_what_the_others_serve,
     a_former_leader_may_reject_writes,
+    two_broken_nodes_do_not_excuse_each_other,
     a_late_probe_takes_no_message,
 ];
 
@@ -95,6 +96,22 @@ fn a_former_leader_may_reject_writes() {
     rejecting_writes(|node, age_ms| node != if age_ms < 600 { "n2" } else { "n3" }).gets(0, &[]);
 }
 
+const QUEUE: &str = "enqueue = 'POST /enqueue/{{ key }}/{{ value }}'
+dequeue = ['POST /dequeue/{{ key }}', 'json']
+fail = 'status == 421'";
+
+fn two_broken_nodes_do_not_excuse_each_other() {
+    let store = Scripted::new(|call| match call.f == "enqueue" && call.node.is_restarted {
+        true => Some((421, Value::Null)),
+        false => call.execute(),
+    });
+    store
+        .with_client(QUEUE)
+        .options("-w queue -t 4s")
+        .kill(3000, &["n2", "n3"])
+        .gets(1, &["not-recovered"]);
+}
+
 /// The queue has no keys, and executes its first dequeue long after the probe has timed out.
 fn a_late_probe_takes_no_message() {
     let store = Scripted::new(|call| {
@@ -112,9 +129,7 @@ fn a_late_probe_takes_no_message() {
         .execute()
     });
     store
-        .with_client(
-            "enqueue = 'POST /enqueue/{{ key }}/{{ value }}'\ndequeue = ['POST /dequeue/{{ key }}', 'json']",
-        )
+        .with_client(QUEUE)
         .options("-w queue --keys 1 -t 4s --request-timeout 1s")
         .gets(0, &["valid queue"]);
 }
