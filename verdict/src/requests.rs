@@ -330,16 +330,24 @@ impl Requests {
             .max_by_key(|one| one.last_at)
     }
 
-    /// The share of a function's requests that the best node served, before the faults or in the whole main phase. It errs on
-    /// the low side if there were few.
+    /// The share of a function's requests that the best node served, before the faults or in the whole main phase.
     pub fn earlier_share(&self, f: &str) -> f64 {
-        let mut in_main: BTreeMap<Node, (u64, u64)> = BTreeMap::new();
-        for one in self.earlier().filter(|one| one.f.as_deref() == Some(f)) {
-            let (served, all) = in_main.entry(one.node).or_default();
-            (*served, *all) = (*served + one.count * u64::from(one.is_served()), *all + one.count);
-        }
-        let counts = self.before_faults.get(f).into_iter().chain([&in_main]).flatten();
-        let shares = counts.map(|(_, (served, all))| *served as f64 / (*all + 2) as f64);
+        let nodes = BTreeSet::from_iter(self.earlier().map(|one| one.node));
+        let shares = nodes.into_iter().map(|node| self.earlier_share_at(f, node));
+        shares.fold(0.0, f64::max)
+    }
+
+    /// The same for one node. It errs on the low side if there were few requests.
+    pub fn earlier_share_at(&self, f: &str, node: Node) -> f64 {
+        let own = self
+            .earlier()
+            .filter(|one| one.node == node && one.f.as_deref() == Some(f));
+        let in_main = own.fold((0, 0), |(served, all), one| {
+            (served + one.count * u64::from(one.is_served()), all + one.count)
+        });
+        let before_faults = self.before_faults.get(f).and_then(|nodes| nodes.get(&node));
+        let counts = before_faults.into_iter().chain([&in_main]);
+        let shares = counts.map(|(served, all)| *served as f64 / (*all + 2) as f64);
         shares.fold(0.0, f64::max)
     }
 

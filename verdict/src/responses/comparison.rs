@@ -531,7 +531,12 @@ impl<'a> Comparison<'a> {
             .enumerate()
             .filter(|(_, group)| group.form.meaning != Meaning::Error);
         // The user answers only for the example. Another form may be unusual because of a bug, or of a new term.
-        let of_example = self.differences(example, is_alternative);
+        let mut of_example = self.differences(example, is_alternative);
+        // A rejection may lack a version, and so does an absent key.
+        let is_zero = |(_, value): &Difference<'_>| value.is_some_and(|value| *value == 0);
+        if !of_example.iter().all(is_zero) {
+            of_example.retain(|one| !is_zero(one));
+        }
         let shared = |group| {
             let mut differences = self.differences(group, is_alternative);
             differences.retain(|one| of_example.contains(one));

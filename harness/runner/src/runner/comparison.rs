@@ -119,13 +119,13 @@ impl Runner {
                 continue;
             }
             for (node, call) in failed.iter().filter(|(node, _)| nodes.contains(node)) {
-                let mut own = requests.exchanges.iter().filter(|one| one.node == *node);
-                if own.any(|one| one.f.as_ref() == Some(f) && one.is_served()) {
-                    let is_repeatable =
-                        self.is_repeatable(f) || !self.is_update(call) && self.workload.blocks_ms(call) == 0;
-                    let share = requests.earlier_share(f);
-                    series.push(Series::new(f, *node, Target::Suspect, share, !is_repeatable));
-                }
+                // It may always have failed more often than the others.
+                let share = requests.earlier_share_at(f, *node);
+                let is_repeatable =
+                    self.is_repeatable(f) || !self.is_update(call) && self.workload.blocks_ms(call) == 0;
+                series.extend(
+                    (share > 0.0).then(|| Series::new(f, *node, Target::Suspect, share, !is_repeatable)),
+                );
             }
         }
         series
@@ -399,7 +399,9 @@ impl Runner {
             };
             if series.has_passed(enough) {
                 let series = comparison.series.remove(position);
-                self.note_server_error(&series);
+                if series.target != Target::Suspect {
+                    self.note_server_error(&series);
+                }
             }
         }
         self.comparison = Some(comparison);
