@@ -20,6 +20,7 @@ pub fn rows() -> impl Iterator<Item = Row> {
         .map(|row| row.needs(Fuse))
         .into_iter()
         .chain(each_fault())
+        .chain(lost_entries())
         .chain(each_power_failure())
         .chain(shared_disk())
 }
@@ -37,8 +38,6 @@ fn ledger(name: &str, expected: Expected, seconds: u32, options: &str) -> Row {
 #[rustfmt::skip]
 fn each_fault() -> impl Iterator<Item = Row> {
     let at = |effect, hold_ms, point| (effect, plan([(1500, 3000, failpoint(effect, hold_ms, &[point]))]));
-    // One fault misses the bug if the next write has synced the log, which also commits the rename.
-    let lose_entries = [500, 1300, 2100, 2900].map(|at_ms| (at_ms, at_ms + 400, external("n1", json!({"lose-entries": {}}))));
     let faults = [
         (at("hold", 500, "add"), Ptrace, "shared-buffer", ""),
         (at("hold-kill", 250, "commit"), Ptrace, "acks-early", ""),
@@ -47,7 +46,6 @@ fn each_fault() -> impl Iterator<Item = Row> {
         (at("file-power-failure", 0, "after rename manifest"), Fuse, "renames-unsynced", ""),
         (at("file-error", 0, "before write log"), Fuse, "ignores-errors", "--failpoints before.write.log"),
         (at("disk-fsync-error", 0, "before fsync log"), Fuse, "retries-fsync", "--failpoints log"),
-        (("disk-lose-entries", plan(lose_entries)), Fuse, "no-directory-sync", ""),
     ];
     faults.into_iter().flat_map(|((nemesis, plan), need, bug, options)| {
         // Two writers without the lock can also rename the same file, which ends the program.
@@ -58,6 +56,18 @@ fn each_fault() -> impl Iterator<Item = Row> {
         ]
         .map(|row| row.plan(plan.clone()).needs(need))
     })
+}
+
+/// A fault misses the bug if the next write has synced the log, which also commits the rename. So the ledger has to be mostly idle,
+/// even on a busy machine.
+#[rustfmt::skip]
+fn lost_entries() -> [Row; 2] {
+    let faults = plan([700, 1900, 3100, 4300, 5500, 6700].map(|at_ms| (at_ms, at_ms + 100, external("n1", json!({"lose-entries": {}})))));
+    [
+        Row::new("failpoints::bug::disk-lose-entries", Invalid("^set|^freshness"), 8, "--system ledger.toml --set bug=no-directory-sync --recovery-limit 3s --rate 12"),
+        ledger("correct::disk-lose-entries", VALID, 8, ""),
+    ]
+    .map(|row| row.nemesis("disk-lose-entries").plan(faults.clone()).needs(Fuse))
 }
 
 /// The ledger syncs under a lock, so it never writes during an fsync. That must not leave a gap in the coverage.
