@@ -3,7 +3,7 @@
 
 use crate::outcome::Mistake;
 
-/// The counts are those of `.ci/conformance simulated 100001 50000`.
+/// The counts are those of `.ci/conformance simulated 400001 50000`.
 const MEASURED_SEEDS: f64 = 50_000.0;
 
 #[derive(Debug)]
@@ -19,116 +19,88 @@ pub struct KnownMistake {
 
 static KNOWN_MISTAKES: &[KnownMistake] = &[
     KnownMistake {
-        cause: "an undeclared rejection counts as an empty read, unless an update with that response is shown to have failed",
+        cause: "an undeclared rejection can count as a result if most requests of its kind get it",
         mistake: Mistake::FalsePositive,
-        case: "UndeclaredRejections",
-        output: r#"The response to .*"success":false"#,
-        measured: 14,
-    },
-    KnownMistake {
-        cause: "a rejection that only reads get counts as an empty read",
-        mistake: Mistake::FalsePositive,
-        case: "^responses .* of Reads",
+        case: "^responses .*( of Reads|Timeouts|LostAcknowledgements)",
         output: "",
-        measured: 5,
-    },
-    KnownMistake {
-        cause: "an undeclared error can count as a success if most updates get it",
-        mistake: Mistake::FalsePositive,
-        case: "^responses .*(Timeouts|LostAcknowledgements)",
-        output: "",
-        measured: 5,
-    },
-    KnownMistake {
-        cause: "a probe from the start that timed out may later take a message from a queue without keys",
-        mistake: Mistake::FalsePositive,
-        case: "Queue .*Stalls.*IgnoresKey",
-        output: "Lost messages",
         measured: 1,
     },
     KnownMistake {
-        cause: "a node may stop serving the updates of a model or of `unique-ids`, since those are not compared at each node",
+        cause: "an undeclared rejection of the last updates counts as a success, since no read follows them",
         mistake: Mistake::MissedViolation,
-        case: "(Guests|Inventory|UniqueIds) .*StopsServing.*is_everywhere: false",
+        case: "StopsServing.*UndeclaredRejections",
         output: "",
-        measured: 13,
+        measured: 6,
     },
     KnownMistake {
-        cause: "one function of a lock may stop succeeding, if the other one does or the locks stay held",
-        mistake: Mistake::MissedViolation,
-        case: "Lock .*StopsServing",
-        output: "",
-        measured: 5,
-    },
-    KnownMistake {
-        cause: "one node may stop serving a request that not every node had served three times without a fault",
+        cause: "one node may stop serving a request if it fails only while it leads, never served it, or its peers fail it too",
         mistake: Mistake::MissedViolation,
         case: "StopsServing.*is_everywhere: false",
         output: "",
-        measured: 60,
+        measured: 11,
     },
     KnownMistake {
         cause: "a store may pass although most requests of one kind fail in the end",
         mistake: Mistake::MissedViolation,
         case: "StopsServing.*MostlyErrors",
         output: "",
-        measured: 4,
+        measured: 2,
     },
     KnownMistake {
-        cause: "forgotten request IDs pass if the restarted node rejects updates until the main phase ends",
+        cause: "the last range may be empty, so a store may reject its delete",
+        mistake: Mistake::MissedViolation,
+        case: "Scan .*StopsServing.*delete_range",
+        output: "",
+        measured: 2,
+    },
+    KnownMistake {
+        cause: "forgotten request IDs can pass if the store rejects updates for a while",
         mistake: Mistake::MissedViolation,
         case: "ForgetsRequestIds.*(ReadOnlyAfterRestart|Outage)",
         output: "",
-        measured: 12,
+        measured: 5,
     },
     KnownMistake {
-        cause: "watches that begin to report compaction for every revision can pass",
+        cause: "watches may report compaction for every revision if no write follows the last fault",
         mistake: Mistake::MissedViolation,
         case: "bug EndlessCompaction",
         output: "",
-        measured: 9,
+        measured: 6,
     },
     KnownMistake {
-        cause: "a duplicate from before the last restart is unknown if no request was resent after it",
-        mistake: Mistake::ExcusedViolation,
-        case: "bug ForgetsRequestIds",
-        output: "no idempotent operation from before a restart was resent",
-        measured: 4,
+        cause: "the results of reads within the last writes are not checked",
+        mistake: Mistake::MissedViolation,
+        case: "^sweep ",
+        output: "",
+        measured: 1,
     },
     KnownMistake {
         cause: "large values sometimes excuse writes that stop at a restart",
         mistake: Mistake::ExcusedViolation,
         case: "NoWritesAfterRestart.*ValueSize",
         output: "large values may be the cause",
-        measured: 11,
+        measured: 7,
     },
     KnownMistake {
         cause: "a login that may have expired at one node excuses a failure at any node",
         mistake: Mistake::ExcusedViolation,
-        case: "AfterRestart|NeverListensAgain",
-        output: "may no longer accept the values of `from_setup`",
-        measured: 4,
+        case: "AfterRestart|Never(Listens|Ready)Again",
+        output: "renew_login",
+        measured: 9,
     },
     KnownMistake {
         cause: "a phantom counts as left from an earlier run if it is the queue's first message",
         mistake: Mistake::ExcusedViolation,
         case: "Queue .*bug PhantomValue",
         output: "The queue began with the message",
-        measured: 6,
-    },
-    KnownMistake {
-        cause: "a suggested `ok` may name the values of a term",
-        mistake: Mistake::WrongHint,
-        case: "^responses .*Term",
-        output: "",
-        measured: 66,
+        measured: 3,
     },
     KnownMistake {
         cause: "a correct store may still not pass with the suggested `ok`",
         mistake: Mistake::WrongHint,
         case: "^responses ",
         output: "",
-        measured: 33,
+        measured: 4,
     },
 ];
 

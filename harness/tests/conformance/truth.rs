@@ -225,7 +225,11 @@ impl History {
             })
             .filter(|it| step.outcome.as_ref().is_none_or(|outcome| *outcome == it.outcome))
             // The journal does not distinguish null from any result.
-            .filter(|it| step.f != "read" || step.result.is_some() || it.result.is_null())
+            .filter(|it| match &*step.f {
+                "read" => step.result.is_some() || it.result.is_null(),
+                "list" => step.result.is_some() || it.result.as_array().is_none_or(Vec::is_empty),
+                _ => true,
+            })
             .filter(|it| it.invoked_ns > after_ns && is_equal(&step.result, &it.result))
             .collect();
         matches.sort_by_key(|it| it.completed_ns);
