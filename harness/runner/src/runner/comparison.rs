@@ -135,7 +135,7 @@ impl Runner {
         !self.has_own_operations() && REPEATABLE.contains(&f)
     }
 
-    fn is_update(&self, call: &Call) -> bool {
+    pub(super) fn is_update(&self, call: &Call) -> bool {
         self.workload.updates().includes(&call.f, &call.value)
     }
 

@@ -253,8 +253,7 @@ impl Runner {
         let mut fallback = None;
         for _ in 0..WRITE_CANDIDATES {
             let call = self.next_candidate(client);
-            let is_write =
-                self.workload.updates().includes(&call.f, &call.value) && self.counter.has_succeeded(&call.f);
+            let is_write = self.is_update(&call) && self.counter.has_succeeded(&call.f);
             let is_plain = call.f != Function::Cas && call.value != Value::Nil;
             if is_write && (self.workload.rounds().is_some() || plain == is_plain) {
                 return Some(call);
@@ -271,7 +270,9 @@ impl Runner {
             if let Some(call) = self.choose_write(self.clients.idle[0], true) {
                 return self.clients.idle.pop_front().zip(Some(call));
             }
-            self.options.external.as_ref()?;
+            if self.options.external.is_none() {
+                break;
+            }
             self.clients.idle.rotate_left(1);
         }
         None

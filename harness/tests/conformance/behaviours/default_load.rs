@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::support::{count, now_ms, sleep};
+use super::support::{count, now_ms, one_node, sleep};
 use crate::scripted::{Call, Scripted};
 
 trials![
@@ -30,9 +30,7 @@ fn slow() -> Scripted {
         sleep(end_ms - now_ms);
         call.execute()
     });
-    with_default_load(store)
-        .edit("count = 3", "count = 1")
-        .options("-t 20s")
+    with_default_load(one_node(store)).options("-t 20s")
 }
 
 fn a_slow_store_gets_fewer_clients() {
@@ -58,10 +56,7 @@ fn a_rate_limit_gets_a_lower_rate() {
             _ => Some((429, "slow down".into())),
         },
     );
-    let finished = with_default_load(store)
-        .edit("count = 3", "count = 1")
-        .options("-t 10s")
-        .gets(0, &[]);
+    let finished = with_default_load(one_node(store)).options("-t 10s").gets(0, &[]);
     finished.prints(&["rerun .* --concurrency 10 --rate [234][0-9] "]);
 }
 
@@ -70,10 +65,7 @@ fn errors_at_any_rate_keep_the_default() {
         ..=2 => call.execute(),
         _ => Some((503, "busy".into())),
     });
-    let finished = with_default_load(store)
-        .edit("count = 3", "count = 1")
-        .options("-t 10s")
-        .gets(0, &[]);
+    let finished = with_default_load(one_node(store)).options("-t 10s").gets(0, &[]);
     finished.prints(&["did not help", "rerun .* --concurrency 10 --rate 200 "]);
 }
 
