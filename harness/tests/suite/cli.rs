@@ -490,6 +490,22 @@ fn simulated_nwr_report_compares_visibility_with_the_wars_prediction() {
 }
 
 #[test]
+fn a_black_box_replay_does_not_report_unchecked_invariants() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let run = |line: &str| perjury(folder.path(), &Vec::from_iter(line.split(' ')));
+    assert!(run("test --env sim -t 2s --seed 1 --store runs").status.success());
+    let case = std::fs::read_to_string(folder.path().join("runs/latest/plan.json")).expect("a plan");
+    let mut case: serde_json::Value = serde_json::from_str(&case).expect("JSON");
+    for invariants in [true, false] {
+        case["invariants"] = invariants.into();
+        std::fs::write(folder.path().join("case.json"), case.to_string()).expect("written");
+        let verdict = text(&run("replay case.json --json").stdout);
+        assert!(verdict.contains("linearizability"), "{verdict}");
+        assert_eq!(verdict.contains("protocol invariants"), invariants, "{verdict}");
+    }
+}
+
+#[test]
 fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let elsewhere = tempfile::tempdir().expect("another temporary folder");

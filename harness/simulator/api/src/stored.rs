@@ -104,13 +104,13 @@ pub(crate) fn convert(
         .as_ref()
         .map(|violation| violation.to_anomaly(property_of(violation)));
     let method = "after every step";
-    let more = vec![match evidence.as_ref().zip(violation) {
-        Some((evidence, violation)) => perjury_results::invariant_finding(evidence, &violation, method),
-        None => {
+    let more = Vec::from_iter(match evidence.as_ref().zip(violation) {
+        Some((evidence, violation)) => Some(perjury_results::invariant_finding(evidence, &violation, method)),
+        None => case.invariants.then(|| {
             let sentence = describe_unbroken(outcome.events, "events", outcome.measurements.as_deref());
             Finding::new(INVARIANTS, Verdict::Valid, sentence, method)
-        }
-    }];
+        }),
+    });
     let node_seconds = f64::from(setup.options.nodes) * outcome.virtual_ns as f64 / 1e9;
     if !outcome.observations.is_empty() {
         events.note(format_args!(
