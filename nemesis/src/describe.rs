@@ -12,7 +12,9 @@ use crate::target::{Node, names};
 pub fn describe(fault: &ResolvedFault, leader: Option<Node>, nodes: u16) -> String {
     let name = |set: &BTreeSet<Node>| names(set, leader, nodes);
     match fault {
-        ResolvedFault::Cut { links } => partition::describe(links, leader, nodes),
+        ResolvedFault::Cut { links, hold } => {
+            partition::describe(links, leader, nodes) + if *hold { ", packets held" } else { "" }
+        }
         ResolvedFault::Kill { nodes, crash } => process::describe_kill(&name(nodes), *crash),
         ResolvedFault::Pause { nodes } => process::describe_pause(&name(nodes)),
         ResolvedFault::Clock { nodes, skew } => skew.describe(&name(nodes)),
@@ -39,7 +41,7 @@ mod tests {
     }
 
     fn cut(shape: Shape) -> String {
-        describe(&Situation::new(5).resolve(&Fault::Partition { shape }), None, 5)
+        describe(&Situation::new(5).resolve(&Fault::partition(shape)), None, 5)
     }
 
     #[test]

@@ -44,7 +44,7 @@ pub use faults::packets::Packets;
 pub use faults::partition::Shape;
 pub use faults::process::Crash;
 pub use faults::{ExternalFault, ExternalSort, file_options};
-pub use plan::{Plan, PlanError, PlanStep, StepKind};
+pub use plan::{Condition, Plan, PlanError, PlanStep, StepKind};
 pub use schedule::{Options, plan};
 pub use selection::Nemesis;
 pub use shapes::Grudge;

@@ -34,6 +34,33 @@ pub struct PlanStep {
     pub id: u32,
     /// Whether the step injects or heals.
     pub what: StepKind,
+    /// What the step waits for once its time has come. Later steps are postponed with it.
+    pub after: Option<Condition>,
+    /// For how long after the step the clients only read, so that no write can repair a node.
+    pub quiet_ms: u32,
+}
+
+impl PlanStep {
+    /// A step that depends only on its time.
+    pub fn new(at_ms: u64, id: u32, what: StepKind) -> Self {
+        PlanStep {
+            at_ms,
+            id,
+            what,
+            after: None,
+            quiet_ms: 0,
+        }
+    }
+}
+
+/// What has to happen while the active faults isolate or stop a minority. It holds at once if they do not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Condition {
+    /// The other nodes have acknowledged a write on their own.
+    Takeover,
+    /// They have acknowledged this many writes. Until then, the clients write as fast as they can.
+    Writes(u32),
 }
 
 /// The action of a step.
@@ -55,6 +82,10 @@ struct RawStep {
     inject: Option<Fault>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     heal: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    after: Option<Condition>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    quiet_ms: Option<u32>,
 }
 
 impl From<PlanStep> for RawStep {
@@ -68,6 +99,8 @@ impl From<PlanStep> for RawStep {
             id: step.id,
             inject,
             heal,
+            after: step.after,
+            quiet_ms: Some(step.quiet_ms).filter(|ms| *ms > 0),
         }
     }
 }
@@ -88,6 +121,8 @@ impl TryFrom<RawStep> for PlanStep {
             at_ms: raw.at_ms,
             id: raw.id,
             what,
+            after: raw.after,
+            quiet_ms: raw.quiet_ms.unwrap_or(0),
         })
     }
 }
@@ -154,7 +189,7 @@ impl Plan {
                     problem,
                 })
             };
-            let PlanStep { at_ms, id, what } = step;
+            let PlanStep { at_ms, id, what, .. } = step;
             if *at_ms < last_ms {
                 return wrong(format!(
                     "its time, {at_ms} ms, is earlier than that of the previous step; sort the steps by \"at_ms\""
@@ -185,6 +220,34 @@ impl Plan {
             }
         }
         Ok(())
+    }
+
+    /// Checks that the plan has nothing that only the cluster of a system file supports.
+    ///
+    /// # Errors
+    /// The first step that does.
+    pub fn validate_without_system_file(&self) -> Result<(), PlanError> {
+        for (position, step) in self.steps.iter().enumerate() {
+            let holds = matches!(step.what, StepKind::Inject(Fault::Partition { hold: true, .. }));
+            let fields = [
+                ("after", step.after.is_some()),
+                ("quiet_ms", step.quiet_ms > 0),
+                ("hold", holds),
+            ];
+            if let Some((field, _)) = fields.into_iter().find(|(_, is_set)| *is_set) {
+                return Err(PlanError {
+                    step: Some(position + 1),
+                    problem: format!("\"{field}\" needs a system file"),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the fault with this id impairs packets until the end, so that nothing waits for its heal.
+    pub fn is_background(&self, id: u32) -> bool {
+        let mut steps = self.steps.iter().filter(|step| step.id == id);
+        steps.all(|step| matches!(step.what, StepKind::Inject(Fault::Packets { .. })))
     }
 
     /// The kinds of the faults that it injects, as coverage counts them.
@@ -237,7 +300,7 @@ impl Plan {
 /// Checks one fault.
 fn check(fault: &Fault, nodes: u16) -> Result<(), String> {
     match fault {
-        Fault::Partition { shape } => partition::validate(shape, nodes),
+        Fault::Partition { shape, .. } => partition::validate(shape, nodes),
         Fault::Kill { target, .. } | Fault::Pause { target } | Fault::Leave { target } => {
             check_target(target, nodes)
         }

@@ -92,8 +92,9 @@ impl Situation {
     /// Resolves the fault's targets against the current state.
     pub fn resolve(&self, fault: &Fault) -> ResolvedFault {
         match fault {
-            Fault::Partition { shape } => ResolvedFault::Cut {
+            Fault::Partition { shape, hold } => ResolvedFault::Cut {
                 links: self.cut_links(shape),
+                hold: *hold,
             },
             Fault::Kill { target, crash } => ResolvedFault::Kill {
                 nodes: self.pick_nodes(target, &self.stopped_nodes()),
@@ -192,6 +193,10 @@ impl Situation {
         let meant: BTreeSet<Node> = match target {
             Target::Nodes(nodes) => nodes.clone(),
             Target::Leader { otherwise } => BTreeSet::from([leads(otherwise)]),
+            Target::Affected { otherwise } => {
+                let affected = self.active.values().find_map(ResolvedFault::only_node);
+                BTreeSet::from([affected.unwrap_or_else(|| leads(otherwise))])
+            }
             Target::Follower { node, otherwise } if self.leader == Some(*node) => {
                 BTreeSet::from([*otherwise])
             }
@@ -380,7 +385,7 @@ mod tests {
                 target: Target::Leader { otherwise: Node(1) },
                 inbound,
             };
-            let resolved = led_by(Some(3)).resolve(&Fault::Partition { shape });
+            let resolved = led_by(Some(3)).resolve(&Fault::partition(shape));
             let links = resolved.links().cloned().unwrap_or_default();
             assert_eq!(links.len(), 4);
             assert!(

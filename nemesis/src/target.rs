@@ -109,6 +109,11 @@ pub enum Target {
         /// The fallback if that is the leader.
         otherwise: Node,
     },
+    /// The node of the first active fault that affects only one. Without such a fault, it is the leader.
+    Affected {
+        /// The fallback if there is no leader either.
+        otherwise: Node,
+    },
 }
 
 /// Which nodes a process, clock or packet fault affects.
@@ -171,7 +176,7 @@ pub(crate) fn check_target(target: &Target, nodes: u16) -> Result<(), String> {
             Err("the target is empty; name at least one node".to_owned())
         }
         Target::Nodes(targets) => check_nodes(targets, nodes),
-        Target::Leader { otherwise } => check_nodes([otherwise], nodes),
+        Target::Leader { otherwise } | Target::Affected { otherwise } => check_nodes([otherwise], nodes),
         Target::Follower { node, otherwise } => check_nodes([node, otherwise], nodes),
         Target::LeaderAnd { otherwise, others } => {
             check_nodes([otherwise], nodes)?;

@@ -30,12 +30,25 @@ pub struct EarlierCrashes {
     pub shapes: Shapes,
     /// The kinds of failure that it already has. The search goes on after an image with only these.
     pub kinds: BTreeSet<String>,
+    /// The kinds that are confirmed on an image, each with its mildest crash. They are not confirmed again after a harsher one.
+    #[serde(default)]
+    pub confirmed: BTreeMap<String, CrashKind>,
+    /// How long it may look for a milder crash with the same failure, in milliseconds.
+    #[serde(default)]
+    pub reduction_ms: Option<u64>,
 }
 
 impl EarlierCrashes {
+    /// Whether a failure with these kinds after this crash would add nothing to the hunt.
+    pub fn has_confirmed(&self, kinds: &BTreeSet<String>, crash: CrashKind) -> bool {
+        kinds
+            .iter()
+            .all(|kind| self.confirmed.get(kind).is_some_and(|mildest| *mildest <= crash))
+    }
+
     /// Whether nothing is known.
     pub fn is_empty(&self) -> bool {
-        self.shapes.is_empty() && self.kinds.is_empty()
+        *self == Self::default()
     }
 }
 
@@ -76,7 +89,7 @@ pub struct CrashRecord {
 }
 
 /// A kind of crash, the mildest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "`describe` says what each is")]
 pub enum CrashKind {

@@ -133,6 +133,8 @@ pub struct HuntCoverage {
     pub workloads: BTreeMap<String, u64>,
     /// The same by setting, as `name=value`.
     pub settings: BTreeMap<String, u64>,
+    /// The same by ingredient.
+    pub ingredients: BTreeMap<String, u64>,
     /// Faults that took effect, by nemesis.
     pub faults: BTreeMap<String, u64>,
     /// How often faults of two kinds were active at once. The outer key is the smaller one.

@@ -26,6 +26,9 @@ pub struct Load {
     /// 1 if the rate and the mix of operations change in short phases.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bursts: Option<u32>,
+    /// How long a watch stays open during the faults, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub watch_ms: Option<u32>,
     /// Whether some writes go to keys that are written only once. `None` is the default in a spec, and off in a record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fresh_keys: Option<bool>,
@@ -46,11 +49,12 @@ pub enum LoadOption {
     TxnPause,
     Pipeline,
     Bursts,
+    WatchTime,
 }
 
 impl LoadOption {
     /// Every option.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::ValueSize,
         Self::ColdKeys,
         Self::Deletes,
@@ -59,6 +63,7 @@ impl LoadOption {
         Self::TxnPause,
         Self::Pipeline,
         Self::Bursts,
+        Self::WatchTime,
     ];
 
     /// Its flag in `perjury test`.
@@ -72,6 +77,7 @@ impl LoadOption {
             Self::TxnPause => "--txn-pause",
             Self::Pipeline => "--pipeline",
             Self::Bursts => "--bursts",
+            Self::WatchTime => "--watch-time",
         }
     }
 
@@ -84,6 +90,7 @@ impl LoadOption {
             Self::TxnPause => 1..=u32::MAX,
             Self::Pipeline => 2..=1000,
             Self::Bursts => 1..=1,
+            Self::WatchTime => 100..=600_000,
         }
     }
 
@@ -97,6 +104,7 @@ impl LoadOption {
             Self::Reconnects => &[10, 50],
             Self::Pipeline => &[2, 5],
             Self::Bursts => &[1],
+            Self::WatchTime => &[5_000, 8_000],
         }
     }
 
@@ -104,7 +112,7 @@ impl LoadOption {
         match self {
             Self::ValueSize if value.is_multiple_of(1024) => format!("{}KiB", value / 1024),
             Self::ValueSize | Self::ColdKeys | Self::Pipeline | Self::Bursts => value.to_string(),
-            Self::TxnPause => format!("{value}ms"),
+            Self::TxnPause | Self::WatchTime => format!("{value}ms"),
             Self::Deletes | Self::Aborts | Self::Reconnects => format!("{}%", f64::from(value) / 10.0),
         }
     }
@@ -133,6 +141,7 @@ impl LoadOption {
                 "register", "cas", "delete", "append", "set", "counter", "txn-append", "txn-register", "bank", "long-fork",
                 "unique-ids", "queue", "kafka", "kafka-txn",
             ],
+            Self::WatchTime => &["watch"],
         }
     }
 }
@@ -154,6 +163,7 @@ impl Load {
             LoadOption::TxnPause => &mut self.txn_pause_ms,
             LoadOption::Pipeline => &mut self.pipeline,
             LoadOption::Bursts => &mut self.bursts,
+            LoadOption::WatchTime => &mut self.watch_ms,
         }
     }
 
@@ -182,6 +192,13 @@ impl Load {
                 (false, _) => " --fresh-keys off".to_owned(),
             });
         self.enabled().map(argument).chain(fresh_keys).collect()
+    }
+
+    /// How long a watch listens while faults are injected, in milliseconds.
+    pub fn listen_ms(self) -> u64 {
+        self.watch_ms
+            .filter(|ms| *ms > 0)
+            .map_or(crate::kafka::WATCH_MS, u64::from)
     }
 
     /// The number of operations on one list or set. A read returns all elements, so large ones have to be few.

@@ -126,6 +126,7 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
 fn validate_external_options(spec: &TestSpec, nemesis: &Nemesis, external: bool) -> Result<()> {
     let options = [
         ("--overlap", spec.overlap),
+        ("--combine", !spec.ingredients.is_empty()),
         ("--crash-states", spec.crash_states.is_some()),
         ("--restart-crashed", spec.restart_crashed),
         (
@@ -141,7 +142,18 @@ fn validate_external_options(spec: &TestSpec, nemesis: &Nemesis, external: bool)
             "--overlap needs a nemesis, and neither --interval nor --plan",
         ));
     }
-    Ok(())
+    let has_other_timing =
+        spec.overlap || spec.interval.is_some() || spec.plan.is_some() || spec.crash_states.is_some();
+    match (&*spec.ingredients, spec.election_time) {
+        ([_, ..], _) if has_other_timing => Err(Error::usage(
+            "--combine cannot be used with --overlap, --interval, --plan or --crash-states",
+        )),
+        ([], Some(_)) => Err(Error::usage("--election-time needs --combine")),
+        (_, Some(time)) if !timing::ELECTION_TIMES.contains(&time) => {
+            Err(Error::usage("--election-time must be between 50ms and 1h"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The faults to leave out of the plan. A nemesis that was requested by name must keep at least one fault. When it is

@@ -1,10 +1,13 @@
 //! Schedules faults and sets the length of a test. Bundled systems fail over within a second; external ones may take a minute.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use perjury_checker::quorum::Promise;
 use perjury_checker::transactions::Order;
-use perjury_nemesis::paced::{DWELL_MS, MIN_PACED_LIMIT_MS, Pace, PacedPlan, paced_plan};
+use perjury_nemesis::paced::{
+    DEFAULT_ELECTION_MS, DWELL_MS, MIN_PACED_LIMIT_MS, Pace, PacedPlan, paced_plan,
+};
 use perjury_nemesis::{Nemesis, NemesisError, Options, Plan, stream};
 use perjury_results::TestRecord;
 use perjury_runner::Failover;
@@ -16,8 +19,11 @@ use crate::spec::TestSpec;
 /// The length of the main phase, unless the options or long faults decide it.
 pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);
 
-/// The same for failpoints alone and for overlaps, where every further fault tries something new.
+/// The same for failpoints alone, overlaps and episodes, where every further fault tries something new.
 const FAILPOINT_TIME_LIMIT: Duration = Duration::from_secs(100);
+
+/// The values of `--election-time`.
+pub const ELECTION_TIMES: RangeInclusive<Duration> = Duration::from_millis(50)..=Duration::from_secs(3_600);
 
 const RECORDING_TIME_LIMIT: Duration = Duration::from_secs(4);
 const RECORDING_INTERVAL: Duration = Duration::from_millis(500);
@@ -93,7 +99,13 @@ impl Timing {
         spec: &TestSpec,
         profile: &Profile,
     ) -> Result<Self, NemesisError> {
-        if (spec.overlap || nemesis.has_only_failpoints()) && spec.interval.is_none() {
+        let has_episodes = !spec.ingredients.is_empty();
+        if (spec.overlap || has_episodes || nemesis.has_only_failpoints()) && spec.interval.is_none() {
+            let election_ms = match (spec.election_time, profile.failover) {
+                (Some(time), _) => time.as_millis() as u64,
+                (None, Some(Failover::WithinMs(ms))) => ms.max(ELECTION_TIMES.start().as_millis() as u64),
+                _ => DEFAULT_ELECTION_MS,
+            };
             let time_limit_ms = spec.time_limit.unwrap_or(FAILPOINT_TIME_LIMIT).as_millis() as u64;
             let options = Options {
                 time_limit_ms,
@@ -105,6 +117,8 @@ impl Timing {
                 Pace {
                     overlaps: spec.overlap,
                     fails_over: failover_of(profile, options.nodes).is_some(),
+                    ingredients: &spec.ingredients,
+                    election_ms,
                     ..Pace::default()
                 },
                 &mut stream(spec.seed, "nemesis"),

@@ -162,7 +162,7 @@ impl Network {
                 continue;
             }
             let happens = match mistreated.fault {
-                LinkFault::Cut => Some((Fate::Dropped, 0)),
+                LinkFault::Cut | LinkFault::Hold => Some((Fate::Dropped, 0)),
                 LinkFault::Packets(packets) => draw_fate(packets, &mut self.rng),
             };
             let Some((what, nanos)) = happens else { continue };

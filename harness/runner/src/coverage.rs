@@ -215,7 +215,7 @@ impl CoverageCounter {
 fn cut_links(records: &[FaultRecord]) -> (u64, u64) {
     let mut links: BTreeMap<Link, bool> = BTreeMap::new();
     for record in records.iter().filter(|record| record.injected_at.is_some()) {
-        if let ResolvedFault::Cut { links: cut } = &record.fault {
+        if let ResolvedFault::Cut { links: cut, .. } = &record.fault {
             for link in cut {
                 links.entry(*link).or_default();
             }
@@ -333,7 +333,7 @@ fn leaves_a_majority(fault: &ResolvedFault, nodes: u16) -> bool {
     let (properties, nodes) = (fault.properties(), usize::from(nodes));
     match fault {
         _ if properties.is_action => false,
-        ResolvedFault::Cut { links } => links.len() < nodes * nodes.saturating_sub(1),
+        ResolvedFault::Cut { links, .. } => links.len() < nodes * nodes.saturating_sub(1),
         _ => {
             let stopped = fault.nodes().filter(|_| properties.stops_node);
             stopped.is_none_or(|stopped| nodes.saturating_sub(stopped.len()) > nodes / 2)

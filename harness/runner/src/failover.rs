@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use perjury_checker::words::duration;
 use perjury_nemesis::paced::{DWELL_MS, QUIET_MS, Until};
-use perjury_nemesis::{Node, ResolvedFault};
+use perjury_nemesis::{Condition, Node, ResolvedFault};
 use perjury_verdict::requests::{Ending, Exchange};
 use perjury_verdict::{Availability, MissedFailover, ObservedFailover};
 use perjury_workloads::{Coverage, Failovers, Gap, GapKind};
@@ -42,8 +42,8 @@ struct ActiveFault {
     hits_leader: bool,
     /// Since when the rest of the cluster has accepted writes on its own.
     served_since_ns: Option<u64>,
-    /// Whether any node has accepted a write.
-    has_write: bool,
+    /// The writes that any node has accepted.
+    writes: u32,
 }
 
 /// Consecutive writes that one node accepted.
@@ -192,7 +192,7 @@ impl FailoverWatch {
             hits_leader: leader.is_some_and(|leader| hit.contains(&leader)),
             hit,
             served_since_ns: None,
-            has_write: false,
+            writes: 0,
         };
         self.active.insert(id, active);
     }
@@ -206,7 +206,7 @@ impl FailoverWatch {
             return;
         };
         let waited_ns = now_ns - fault.since_ns;
-        let needed_one = !fault.has_write || fault.hits_leader && !self.experience.is_leaderless;
+        let needed_one = fault.writes == 0 || fault.hits_leader && !self.experience.is_leaderless;
         if needed_one
             && fault.served_since_ns.is_none()
             && self.failover != Failover::Never
@@ -339,7 +339,7 @@ impl FailoverWatch {
             } else {
                 !fault.hit.contains(&write.node)
             };
-            fault.has_write = true;
+            fault.writes = fault.writes.saturating_add(1);
             fault.served_since_ns = shows_it.then(|| fault.served_since_ns.unwrap_or(now_ns));
         }
     }
@@ -379,6 +379,16 @@ impl FailoverWatch {
             None => return false,
         };
         now_ns >= reacted_ns + DWELL_MS * MS
+    }
+
+    /// Whether the condition of a step holds for each fault that isolates or stops nodes.
+    pub(crate) fn has_met(&self, condition: Condition) -> bool {
+        let mut isolating = self.active.values().filter(|fault| !fault.hit.is_empty());
+        !self.expects_service()
+            || isolating.all(|fault| match condition {
+                Condition::Takeover => fault.served_since_ns.is_some(),
+                Condition::Writes(writes) => fault.writes >= writes,
+            })
     }
 
     /// Whether every node has served a request since the last heal, and a write has succeeded.

@@ -288,6 +288,10 @@ impl Options {
             }
         }
         plan.validate(self.nodes)
+            .and_then(|()| match self.external {
+                Some(_) => Ok(()),
+                None => plan.validate_without_system_file(),
+            })
             .map_err(|PlanError { step, problem }| OptionsError(PlanError { step, problem }.to_string()))
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use perjury_nemesis::paced::{DWELL_MS, Until, Wait};
-use perjury_nemesis::{ExternalFault, Fault, Plan, PlanStep, StepKind};
+use perjury_nemesis::{Condition, ExternalFault, Fault, Plan, PlanStep, StepKind};
 use perjury_workloads::{Gap, GapKind};
 
 use crate::failover::FailoverWatch;
@@ -12,6 +12,9 @@ use crate::options::External;
 
 /// How long a fault at a failpoint or at the leader is postponed at a time.
 const POLL_MS: u64 = 100;
+
+/// The longest that a step waits for a number of writes.
+const WRITES_LIMIT_MS: u64 = 15_000;
 
 /// The plan's clock. Times are milliseconds since the main phase began.
 #[derive(Debug)]
@@ -31,6 +34,12 @@ pub(crate) struct Pacing {
     leader_wait: Option<LeaderWait>,
     /// The time that the first fault has waited for a load that the store can serve.
     held_ms: u64,
+    /// How long the next step may wait for its condition, once that wait has begun.
+    condition_limit_ms: Option<u64>,
+    /// The time that steps have waited for their conditions. `None` if the plan has waits, and so no fixed length.
+    conditions_ms: Option<u64>,
+    /// Until then, clients only read.
+    quiet_until_ms: u64,
     /// From this time on, a recovery ends the plan, once it has had every kind of fault, and a failover if there is a leader.
     pub(crate) early_end_ms: Option<u64>,
 }
@@ -57,8 +66,21 @@ impl PlanContext<'_> {
     fn has_happened(&self, until: Until) -> bool {
         self.watch.is_none_or(|watch| match until {
             Until::Reaction(id) => self.faults.has_failed(id) || watch.has_reacted(self.out.now_ns, id),
-            Until::Service => self.faults.is_quiet() && watch.serves_again(self.out.now_ns),
-            Until::Recovery => self.faults.is_quiet() && watch.has_recovered(self.out.now_ns),
+            Until::End => true,
+            Until::Service => self.faults.is_settled() && watch.serves_again(self.out.now_ns),
+            Until::Recovery => self.faults.is_settled() && watch.has_recovered(self.out.now_ns),
+        })
+    }
+
+    /// How long the next step may wait, if its condition does not hold.
+    fn unmet_limit_ms(&self) -> Option<u64> {
+        let (step, watch) = (self.faults.next_step()?, self.watch?);
+        let unmet = step
+            .after
+            .filter(|after| self.faults.awaits_injection() || !watch.has_met(*after))?;
+        Some(match unmet {
+            Condition::Takeover => watch.wait_limit_ms(Until::Reaction(step.id)),
+            Condition::Writes(_) => WRITES_LIMIT_MS,
         })
     }
 }
@@ -72,6 +94,9 @@ impl Pacing {
         Pacing {
             realized: Plan::default(),
             differs: !waits.is_empty() || plan.faults().any(|(_, fault)| fault.failpoint().is_some()),
+            conditions_ms: waits.is_empty().then_some(0),
+            condition_limit_ms: None,
+            quiet_until_ms: 0,
             waits,
             wait_limit_ms: 0,
             held_ms: 0,
@@ -84,9 +109,18 @@ impl Pacing {
         }
     }
 
-    /// The time that faults have waited for the leader or for a lower load. It extends the main phase, so that the plan still fits.
+    /// The time that steps have waited for the leader, a lower load or their conditions. It extends the main phase, so that the plan
+    /// still fits.
     pub(crate) fn extension_ms(&self) -> u64 {
-        self.held_ms + self.leader_wait.as_ref().map_or(0, |wait| wait.total_ms)
+        let conditions_ms = self
+            .conditions_ms
+            .map_or(0, |ms| ms + self.condition_limit_ms.unwrap_or(0));
+        self.held_ms + self.leader_wait.as_ref().map_or(0, |wait| wait.total_ms) + conditions_ms
+    }
+
+    /// Whether a step has asked the clients to only read at this time.
+    pub(crate) fn is_quiet(&self, elapsed_ms: u64) -> bool {
+        elapsed_ms < self.quiet_until_ms
     }
 
     /// The wait that precedes the step planned for `step_ms`.
@@ -100,7 +134,7 @@ impl Pacing {
         let planned_ms = match self.wait_before(step_ms) {
             Some(wait) if self.waiting => wait.at_ms + self.wait_limit_ms,
             Some(wait) => wait.at_ms,
-            None => step_ms?,
+            None => step_ms? + self.condition_limit_ms.unwrap_or(0),
         };
         Some(planned_ms + self.waited_ms)
     }
@@ -139,6 +173,16 @@ impl Pacing {
             let step_ms = plan.faults.next_ms();
             let is_due = self.next_ms(step_ms).is_some_and(|at_ms| at_ms <= elapsed_ms);
             match self.wait_before(step_ms) {
+                None if self.condition_limit_ms.is_some() && (is_due || plan.unmet_limit_ms().is_none()) => {
+                    let late_ms = elapsed_ms - step_ms.unwrap_or_default() - self.waited_ms;
+                    self.waited_ms += late_ms;
+                    self.conditions_ms = self.conditions_ms.map(|ms| ms + late_ms);
+                    (self.condition_limit_ms, self.differs) = (None, true);
+                    self.take_step(plan, elapsed_ms);
+                }
+                None if is_due && plan.unmet_limit_ms().is_some() => {
+                    self.condition_limit_ms = plan.unmet_limit_ms()
+                }
                 None if is_due && plan.holds_faults && plan.faults.records().is_empty() => {
                     self.held_ms += POLL_MS;
                     self.waited_ms += POLL_MS;
@@ -233,6 +277,8 @@ impl Pacing {
         if let Some(external) = plan.external {
             self.differs |= plan.faults.retarget_next(&external.spare_targets);
             let step = plan.faults.next_step().cloned();
+            let quiet_ms = step.as_ref().map_or(0, |step| step.quiet_ms);
+            self.quiet_until_ms = self.quiet_until_ms.max(at_ms + u64::from(quiet_ms));
             self.realized
                 .steps
                 .extend(step.map(|step| PlanStep { at_ms, ..step }));

@@ -106,7 +106,7 @@ fn outage_of(record: &FaultRecord, bound_ns: u64) -> Outage {
             Effect::Down(fault.nodes().into_iter().flatten().map(|node| node.0).collect()),
             0,
         ),
-        ResolvedFault::Cut { links } => (
+        ResolvedFault::Cut { links, .. } => (
             Effect::Cut(links.iter().map(|link| (link.from.0, link.to.0)).collect()),
             0,
         ),

@@ -1,12 +1,14 @@
 //! Hunting and shrinking, with the clusters driven from this process.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use perjury_checker::Verdict;
 use perjury_checker::words::sanitize_lines;
+use perjury_engine::event_loop::Interrupter;
 use perjury_engine::{Events, Rerun, RunOptions, Target, TestSpec, cargo_test};
 use perjury_external::systems;
 use perjury_nemesis::catalogue::SWARM;
@@ -23,7 +25,7 @@ use super::test::{Setup, Test, print_event, print_line, rerun};
 
 impl Test {
     /// Runs many short tests for up to `limit`, several at a time, as `perjury hunt` does. They differ in faults, timing and load,
-    /// and about half of the time goes to crash states, unless you name the faults.
+    /// and up to half of the time goes to crash states, unless you name the faults.
     ///
     /// Options that you have set apply to every run, except that an excused failure is repeated
     /// with less load. [`Test::nemesis`] gives the faults to choose from. The first run of each kind of failure is kept.
@@ -243,34 +245,51 @@ fn open_system_file(setup: &Setup) -> Result<Option<SystemFile>> {
 /// Runs each test on the calling thread, because a client cannot move to another process.
 pub(super) struct Threads<'a> {
     setup: &'a Setup,
-    is_interrupted: AtomicBool,
+    /// The handles of the runs in progress, by seed; `None` once the search is interrupted.
+    running: Arc<Mutex<Option<BTreeMap<u64, Interrupter>>>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<'a> Threads<'a> {
     pub(super) fn new(setup: &'a Setup) -> Self {
         Threads {
             setup,
-            is_interrupted: AtomicBool::new(false),
+            running: Arc::new(Mutex::new(Some(BTreeMap::new()))),
         }
     }
 }
 
 impl Launcher for Threads<'_> {
     fn launch(&self, spec: &TestSpec, store: &Path) -> perjury_engine::Result<FinishedRun> {
+        let (running, seed) = (Arc::clone(&self.running), spec.seed);
         let options = RunOptions {
             store: store.to_owned(),
             check_limit: self.setup.check_limit,
-            events: Events::default(),
+            events: Events::new(move |event| match (event, &mut *lock(&running)) {
+                (perjury_engine::Event::Running(handle), Some(running)) => {
+                    drop(running.insert(seed, handle.clone()))
+                }
+                (perjury_engine::Event::Running(handle), None) => handle.interrupt(),
+                (perjury_engine::Event::Stopped, Some(running)) => drop(running.remove(&seed)),
+                _ => {}
+            }),
         };
         FinishedRun::new(self.setup.run(spec, &options)?, store)
     }
 
     fn interrupt(&self) {
-        self.is_interrupted.store(true, Ordering::Relaxed);
+        let running = lock(&self.running).take();
+        running
+            .iter()
+            .flat_map(BTreeMap::values)
+            .for_each(Interrupter::interrupt);
     }
 
     fn is_interrupted(&self) -> bool {
-        self.is_interrupted.load(Ordering::Relaxed)
+        lock(&self.running).is_none()
     }
 }
 

@@ -116,7 +116,7 @@ pub struct TestArgs {
     #[command(flatten)]
     pub load: super::load_args::LoadArgs,
     /// How long to run clients and faults. Default: 30s; for an external cluster with faults, long enough for several
-    /// failovers; 100s for failpoints alone and with --overlap.
+    /// failovers; 100s for failpoints alone, and with --overlap or --combine.
     #[arg(long, short, visible_alias = "for", env = "PERJURY_TIME_LIMIT", value_name = "TIME", value_parser = seconds_or_duration)]
     pub time_limit: Option<Duration>,
     /// Client timeout per request. The outcome of a request that times out is indeterminate.
@@ -155,6 +155,19 @@ pub struct TestArgs {
     /// again. For system files only.
     #[arg(long, env = "PERJURY_OVERLAP")]
     pub overlap: bool,
+    /// Inject faults in episodes with these ingredients. Any of: rapid, nested, takeover, backlog, slow-links, held-packets,
+    /// quiet-recovery. For system files only.
+    #[arg(
+        long,
+        env = "PERJURY_COMBINE",
+        value_name = "INGREDIENTS",
+        value_delimiter = ','
+    )]
+    pub combine: Vec<perjury_nemesis::paced::Ingredient>,
+    /// How long the system takes to replace its leader. --combine scales faults and delays by it. Default: the system file's
+    /// `failover`, or 1.5s.
+    #[arg(long, env = "PERJURY_ELECTION_TIME", value_name = "TIME", value_parser = duration)]
+    pub election_time: Option<Duration>,
     /// Restart a node that crashes, and continue. The crash is still a failure. For system files only.
     #[arg(long, env = "PERJURY_RESTART_CRASHED")]
     pub restart_crashed: bool,
@@ -308,7 +321,7 @@ pub struct HuntArgs {
     /// Choose only functions or file operations whose names match this regular expression. May be repeated.
     #[arg(long, value_name = "REGEX", allow_hyphen_values = true)]
     pub failpoints: Vec<String>,
-    /// Check only crash states. By default they get about half of the time of a hunt of an external system.
+    /// Check only crash states. By default they get up to half of the time of a hunt of an external system.
     #[arg(long)]
     pub crash_states: bool,
     /// Prefer what an earlier hunt of an external system has not covered. HUNT is its folder; by default, the system's latest
@@ -321,7 +334,7 @@ pub struct HuntArgs {
     /// Megabytes of the nodes' data that a failed run keeps. Default: as for `test`.
     #[arg(long, value_name = "MB")]
     pub keep_data: Option<u32>,
-    /// Number of parallel runs. Default: 2; for an external system, one for every two cores, from 2 to 8.
+    /// Number of parallel runs. Default: 2; for an external system, as many as the cores and the memory have room for.
     #[arg(long, short, env = "PERJURY_JOBS", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
     /// First seed. Default: chosen at random and printed.

@@ -73,6 +73,8 @@ const OPTIONS: &[(&str, &[&str])] = &[
             "target",
             "failpoints",
             "overlap",
+            "combine",
+            "election-time",
             "crash-states",
             "plan",
             "traitor",

@@ -95,7 +95,7 @@ pub fn warn_without_faults() {
 
 fn follows_target(fault: &Fault) -> bool {
     match fault {
-        Fault::Partition { shape } => matches!(shape, Shape::OneWay { .. }),
+        Fault::Partition { shape, .. } => matches!(shape, Shape::OneWay { .. }),
         _ => ![kinds::MEMBERSHIP, upgrade::KIND, "corruption"].contains(&fault.kind()),
     }
 }

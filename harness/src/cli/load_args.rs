@@ -41,6 +41,9 @@ pub struct LoadArgs {
     /// Alternate short bursts, trickles and idle gaps. The mean rate stays, and the shares of reads and deletes vary.
     #[arg(long, env = "PERJURY_BURSTS")]
     bursts: bool,
+    /// Keep each watch open for this long, so that it outlasts whole faults. For the workload `watch`. Default: 2s.
+    #[arg(long, env = "PERJURY_WATCH_TIME", value_name = "TIME", value_parser = milliseconds)]
+    watch_time: Option<u32>,
 }
 
 impl LoadArgs {
@@ -62,6 +65,7 @@ impl LoadArgs {
             txn_pause_ms: self.txn_pause,
             pipeline: self.pipeline,
             bursts: self.bursts.then_some(1),
+            watch_ms: self.watch_time,
         }
     }
 }
@@ -134,9 +138,9 @@ mod tests {
     #[test]
     fn the_rerun_command_has_the_same_options() {
         for (size, bytes) in [("1.5MB", 1_500_000), ("2m", 2 << 20), ("100", 100)] {
-            let others = "--cold-keys 9 --deletes 0.5 --aborts 0.7% --reconnects 1 --txn-pause 2s --pipeline 4 --bursts";
+            let others = "--cold-keys 9 --deletes 0.5 --aborts 0.7% --reconnects 1 --txn-pause 2s --pipeline 4 --bursts --watch-time 5s";
             let load = parse(&format!("--value-size {size} {others} --fresh-keys off")).expect("valid");
-            assert_eq!((load.value_size, load.enabled().count()), (Some(bytes), 8));
+            assert_eq!((load.value_size, load.enabled().count()), (Some(bytes), 9));
             assert_eq!(parse(&load.arguments()), Some(load));
         }
     }

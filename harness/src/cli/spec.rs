@@ -101,6 +101,8 @@ pub fn with_target(args: &TestArgs, target: Target, seed: u64) -> TestSpec {
         failpoints: args.failpoints.clone(),
         crash_states: args.crash_states,
         overlap: args.overlap,
+        ingredients: args.combine.clone(),
+        election_time: args.election_time,
         restart_crashed: args.restart_crashed,
         keep_data_mb: args.keep_data,
         plan: args.plan.clone(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use perjury_nemesis::CATALOGUE;
+use perjury_nemesis::paced::Ingredient;
 use perjury_verdict::NamedFailure;
 use perjury_verdict::failure_kinds::CRASH;
 
@@ -19,7 +20,7 @@ pub const CRASH_STATES: &str = "crash-states";
 pub struct HuntTable {
     line: usize,
     known: Vec<LogPattern>,
-    /// The nemeses and workloads that a hunt does not choose by itself, and `crash-states`.
+    /// The nemeses, ingredients and workloads that a hunt does not choose by itself, and `crash-states`.
     pub skip: Vec<String>,
     /// The sizes of the cluster, in ascending order; empty if it always has its default size.
     pub nodes: Vec<u16>,
@@ -100,6 +101,7 @@ impl Validator<'_> {
             .chain(perjury_workloads::all().map(|workload| workload.name))
             .chain(file.workloads.iter().map(|table| table.name.as_str()))
             .chain(file.own_workloads())
+            .chain(Ingredient::ALL.map(Ingredient::name))
             .chain([CRASH_STATES])
             .collect();
         for name in file

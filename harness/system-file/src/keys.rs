@@ -558,7 +558,7 @@ pub(super) const HUNT: &[Key] = &[
     Key {
         name: "skip",
         kind: Kind::OneOrMore,
-        about: "Nemeses and workloads that a hunt uses only if they are named, such as faults that the system does not claim to survive. Also `crash-states`.",
+        about: "Nemeses, ingredients and workloads that a hunt uses only if they are named, such as faults that the system does not claim to survive. Also `crash-states`.",
         example: r#"["disk-fsync-error", "bank"]"#,
     },
     Key {

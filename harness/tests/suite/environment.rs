@@ -86,9 +86,11 @@ fn network_faults_take_effect_and_heal() {
     assert_effect_and_heal(&[
         ResolvedFault::Cut {
             links: links(&[1], &[2, 3]),
+            hold: false,
         },
         ResolvedFault::Cut {
             links: links(&[2, 3], &[1]),
+            hold: false,
         },
         ResolvedFault::Packets {
             links: links(&[1, 2, 3], &[1, 2, 3]),

@@ -45,7 +45,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &str); 24] = [
     ),
     (
         "harness/search",
-        "checker clients engine external nemesis results runner system-file verdict workloads",
+        "checker clients engine external inject nemesis results runner system-file verdict workloads",
     ),
     ("systems", ""),
     ("systems/generals", "nemesis systems"),

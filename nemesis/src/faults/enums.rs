@@ -21,6 +21,9 @@ pub enum Fault {
     Partition {
         /// The shape of the partition.
         shape: Shape,
+        /// Whether the packets that it stops are delivered when it is healed.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        hold: bool,
     },
     /// Processes are killed; healing restarts them.
     Kill {
@@ -81,6 +84,11 @@ pub mod kinds {
 }
 
 impl Fault {
+    /// A partition that drops packets.
+    pub fn partition(shape: Shape) -> Self {
+        Fault::Partition { shape, hold: false }
+    }
+
     /// The kind under which coverage counts this fault.
     pub fn kind(&self) -> &'static str {
         match self {
@@ -100,7 +108,7 @@ impl Fault {
     /// Its target; `None` for a partition that lists its groups or links.
     pub fn target_mut(&mut self) -> Option<&mut Target> {
         match self {
-            Fault::Partition { shape } => match shape {
+            Fault::Partition { shape, .. } => match shape {
                 Shape::Alone(target) | Shape::Minority(target) | Shape::OneWay { target, .. } => Some(target),
                 Shape::Groups(_) | Shape::Grudge(_) => None,
             },
@@ -179,7 +187,7 @@ impl ResolvedFault {
         let all = || (1..=nodes).map(Node);
         match self {
             _ if self.properties().stops_at_once => self.nodes().cloned().unwrap_or_default(),
-            ResolvedFault::Cut { links } => {
+            ResolvedFault::Cut { links, .. } => {
                 let is_cut = |from, to| links.contains(&Link { from, to });
                 let reached = |node| {
                     all()
@@ -192,6 +200,18 @@ impl ResolvedFault {
             }
             _ => BTreeSet::new(),
         }
+    }
+
+    /// The node that it affects, if that is only one. For a network fault, it is the end that all links share.
+    pub fn only_node(&self) -> Option<Node> {
+        let Some(links) = self.links() else {
+            let nodes = self.nodes()?;
+            return nodes.first().copied().filter(|_| nodes.len() == 1);
+        };
+        let is_shared = |node: &Node| links.iter().all(|link| [link.from, link.to].contains(node));
+        links
+            .first()
+            .and_then(|link| [link.from, link.to].into_iter().find(is_shared))
     }
 
     /// The affected nodes; `None` for a network fault.
@@ -210,7 +230,7 @@ impl ResolvedFault {
     /// The affected links; `None` unless it is a network fault.
     pub fn links(&self) -> Option<&BTreeSet<Link>> {
         match self {
-            ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => Some(links),
+            ResolvedFault::Cut { links, .. } | ResolvedFault::Packets { links, .. } => Some(links),
             _ => None,
         }
     }
@@ -230,7 +250,11 @@ impl ResolvedFault {
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub enum ResolvedFault {
     /// Cut these directed links.
-    Cut { links: BTreeSet<Link> },
+    Cut {
+        links: BTreeSet<Link>,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        hold: bool,
+    },
     /// Kill these nodes.
     Kill {
         /// The affected nodes.

@@ -98,9 +98,7 @@ const DEAF: &[(TargetClass, u32)] = &[
 ];
 
 pub(super) fn generate(sort: FaultSort, generator: &mut FaultGenerator) -> Fault {
-    Fault::Partition {
-        shape: draw_shape(generator, sort),
-    }
+    Fault::partition(draw_shape(generator, sort))
 }
 
 fn draw_shape(generator: &mut FaultGenerator, sort: FaultSort) -> Shape {

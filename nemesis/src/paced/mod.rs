@@ -7,6 +7,8 @@
 //!  ──┤ isolate the leader … ├── recovery … ──┤ short faults ├── recovery … ──┤ isolate n2 … ├── recovery … ──
 //! ```
 
+mod episodes;
+mod ingredient;
 mod overlap;
 
 use std::collections::BTreeSet;
@@ -24,6 +26,7 @@ use crate::plan::{Plan, PlanStep, StepKind};
 use crate::schedule::{Options, draw_subset, plan_rounds, supported_parts, take_upgrades};
 use crate::selection::Nemesis;
 use crate::target::{Node, Target};
+pub use ingredient::{DEFAULT_ELECTION_MS, Ingredient};
 
 /// How long a long fault continues after the system has reacted to it, so that both sides receive requests.
 pub const DWELL_MS: u64 = 4_000;
@@ -62,6 +65,8 @@ pub enum Until {
     Recovery,
     /// All nodes serve requests again, though some may still be catching up.
     Service,
+    /// Nothing. It ends the main phase at once.
+    End,
 }
 
 /// A plan with its waits. The last wait ends the main phase.
@@ -83,7 +88,7 @@ impl PacedPlan {
 
 /// The parameters of a paced plan, in addition to the [`Options`].
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Pace {
+pub struct Pace<'a> {
     /// Whether the plan repeats until the time limit. Otherwise the time limit follows from the plan.
     pub fills_time_limit: bool,
     /// Whether the system reports its leader. Faults at the leader then end sooner, so there are more of them.
@@ -92,6 +97,10 @@ pub struct Pace {
     pub overlaps: bool,
     /// Whether one of those pairs lasts until the cluster has failed over.
     pub fails_over: bool,
+    /// If there are any, the plan consists of episodes with these, until the time limit.
+    pub ingredients: &'a [Ingredient],
+    /// How long the system takes to replace its leader. The times in episodes are multiples of it.
+    pub election_ms: u64,
 }
 
 /// Generates a plan in which the leader, and then every node, gets a long fault. Failpoints alone get many short ones.
@@ -103,20 +112,22 @@ pub struct Pace {
 pub fn paced_plan(
     nemesis: &Nemesis,
     options: &Options,
-    pace: Pace,
+    pace: Pace<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Result<PacedPlan, NemesisError> {
     let mut parts = supported_parts(nemesis, options)?;
     if nemesis.has_lagging_follower() {
-        return match pace.overlaps {
-            true => Err(NemesisError(
-                "--overlap does not apply to lagging-follower, which already overlaps the other faults"
-                    .to_owned(),
-            )),
-            false => Ok(PacedPlan::default()),
+        let option = match pace {
+            Pace { overlaps: true, .. } => "--overlap",
+            Pace { ingredients: [], .. } => return Ok(PacedPlan::default()),
+            _ => "--combine",
         };
+        return Err(NemesisError(format!(
+            "{option} does not apply to lagging-follower, which already overlaps the other faults"
+        )));
     }
-    if nemesis.is_swarm() && !parts.is_empty() {
+    // A subset might lack the faults that an ingredient needs.
+    if nemesis.is_swarm() && !parts.is_empty() && pace.ingredients.is_empty() {
         parts = draw_subset(&parts, rng);
     }
     let upgrades = take_upgrades(&mut parts, options, rng);
@@ -130,6 +141,9 @@ pub fn paced_plan(
         now_ms: 0,
         shortest_ms: 0,
     };
+    if !pace.ingredients.is_empty() {
+        return episodes::plan(builder, pace);
+    }
     if pace.overlaps && !parts.is_empty() {
         builder.add_overlaps(pace.fails_over);
         return Ok(builder.paced);
@@ -306,8 +320,8 @@ impl Builder<'_> {
             return fault;
         }
         match (&mut fault, part) {
-            (Fault::Partition { shape }, FaultSort::PartitionOne) => *shape = Shape::Alone(turn),
-            (Fault::Partition { shape }, FaultSort::PartitionHalves) => {
+            (Fault::Partition { shape, .. }, FaultSort::PartitionOne) => *shape = Shape::Alone(turn),
+            (Fault::Partition { shape, .. }, FaultSort::PartitionHalves) => {
                 *shape = Shape::Minority(self.with_companions(turn));
             }
             (Fault::Kill { target, .. } | Fault::Pause { target }, _) if self.options.targets.is_empty() => {
@@ -358,7 +372,7 @@ impl Builder<'_> {
             .extend(burst.steps.into_iter().map(|step| PlanStep {
                 at_ms: self.now_ms + step.at_ms,
                 id: first_id + step.id - 1,
-                what: step.what,
+                ..step
             }));
         self.now_ms += length_ms;
         self.shortest_ms += length_ms;
@@ -371,7 +385,7 @@ impl Builder<'_> {
 
     fn add_step(&mut self, id: u32, what: StepKind) {
         let at_ms = self.now_ms;
-        self.paced.plan.steps.push(PlanStep { at_ms, id, what });
+        self.paced.plan.steps.push(PlanStep::new(at_ms, id, what));
     }
 
     fn add_wait(&mut self, until: Until) {
@@ -381,7 +395,7 @@ impl Builder<'_> {
         self.shortest_ms += match until {
             Until::Reaction(_) => DWELL_MS,
             Until::Recovery => QUIET_MS,
-            Until::Service => 0,
+            Until::Service | Until::End => 0,
         };
     }
 }

@@ -65,7 +65,7 @@ impl Builder<'_> {
         }
     }
 
-    fn fault_of(&mut self, parts: &[FaultSort], must_serve: bool) -> Fault {
+    pub(super) fn fault_of(&mut self, parts: &[FaultSort], must_serve: bool) -> Fault {
         loop {
             let part = *parts.choose(self.rng).expect("a kind has a part");
             let fault = self.generator().draw_fault(part);

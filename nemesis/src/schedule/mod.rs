@@ -86,6 +86,7 @@ impl Options {
             _ if self.targets.contains(&TargetClass::Leader) => None,
             Fault::Partition {
                 shape: Shape::Minority(_) | Shape::Alone(Target::Leader { .. }),
+                ..
             } => None,
             Fault::Leave { .. } => Some(&file.members[..]),
             Fault::External { action, .. } => action.spare_targets(file),
@@ -485,16 +486,8 @@ impl<'a> Rounds<'a> {
         self.spans.sort_by_key(|span| span.from_ms);
         let mut steps = Vec::with_capacity(2 * self.spans.len());
         for (id, span) in (1..).zip(self.spans) {
-            steps.push(PlanStep {
-                at_ms: span.from_ms,
-                id,
-                what: StepKind::Inject(span.fault),
-            });
-            steps.push(PlanStep {
-                at_ms: span.to_ms,
-                id,
-                what: StepKind::Heal,
-            });
+            steps.push(PlanStep::new(span.from_ms, id, StepKind::Inject(span.fault)));
+            steps.push(PlanStep::new(span.to_ms, id, StepKind::Heal));
         }
         steps.sort_by_key(|step| (step.at_ms, step.what == StepKind::Heal, step.id));
         Plan { steps }

@@ -61,7 +61,7 @@ fn answering_node(operation: &Operation) -> Option<&str> {
 
 /// The nodes on the majority side of a partition; `None` if no side has a majority.
 fn majority_side(fault: &FaultRecord, nodes: u16) -> Option<BTreeSet<Node>> {
-    let ResolvedFault::Cut { links } = &fault.fault else {
+    let ResolvedFault::Cut { links, .. } = &fault.fault else {
         return None;
     };
     let cut = |from, to| links.contains(&Link { from, to }) || links.contains(&Link { from: to, to: from });

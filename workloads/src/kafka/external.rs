@@ -25,7 +25,7 @@ use crate::options::Options;
 use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
-/// How long a watch listens.
+/// How long a watch listens by default.
 pub const WATCH_MS: u64 = 2_000;
 
 const LOGS: usize = 3;
@@ -54,6 +54,7 @@ pub struct LogWorkload {
     known: BTreeMap<Key, BTreeSet<i64>>,
     /// The share of updates that are deletes, in thousandths.
     deletes: u32,
+    listen_ms: u64,
     /// The highest revision that a delete of each key returned. It has no event if the key was absent.
     deleted: BTreeMap<Key, i64>,
     /// The events of deletes that watches returned.
@@ -89,6 +90,7 @@ impl LogWorkload {
             positions: BTreeMap::new(),
             known: BTreeMap::new(),
             deletes: options.load.deletes.filter(|_| terms.poll == WATCH).unwrap_or(0),
+            listen_ms: options.load.listen_ms(),
             deleted: BTreeMap::new(),
             tombstones: BTreeSet::new(),
         }
@@ -239,7 +241,11 @@ impl Workload for LogWorkload {
     }
 
     fn blocks_ms(&self, call: &Call) -> u64 {
-        if call.f.name() == WATCH { WATCH_MS } else { 0 }
+        if call.f.name() == WATCH {
+            self.listen_ms.max(WATCH_MS)
+        } else {
+            0
+        }
     }
 
     /// Reads every log from its beginning. The watcher that is furthest behind also catches up, since the beginning may be gone.

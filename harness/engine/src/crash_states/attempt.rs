@@ -181,6 +181,16 @@ impl<'a> Restarter<'a> {
         lock(&self.interruption).is_interrupted
     }
 
+    /// Whether there is time for another restart that could only simplify a failure found at this time.
+    pub fn may_reduce(&self, found_at: Instant) -> bool {
+        let limit = self
+            .record
+            .earlier_crashes
+            .reduction_ms
+            .map(Duration::from_millis);
+        !self.is_interrupted() && limit.is_none_or(|limit| found_at.elapsed() < limit)
+    }
+
     /// Restarts on a crash state. With `records`, the result can be crashed in turn.
     pub fn try_state(&mut self, run: Recorded<'_>, state: &CrashState, records: bool) -> Result<Attempt> {
         self.run(&Restart {

@@ -28,6 +28,7 @@ pub(super) struct Failing {
     pub kinds: BTreeSet<String>,
     /// How many restarts on this image failed, and how many there were.
     pub repeats: (u32, u32),
+    found_at: Instant,
 }
 
 impl Failing {
@@ -38,6 +39,7 @@ impl Failing {
             kinds: attempt.kinds(),
             attempt,
             repeats: (1, 1),
+            found_at: Instant::now(),
         }
     }
 
@@ -48,28 +50,31 @@ impl Failing {
         run: Recorded<'_>,
         shrinks: bool,
     ) -> Result<Option<Doubt>> {
-        let (failed_at, found) = (Instant::now(), self.state.clone());
+        let found = self.state.clone();
         self.find_mildest(restarter, run)?;
         if self.state.kind != Crash::Kill {
             self.try_earlier_kills(restarter, run)?;
         }
-        if let Some(doubt) = controls::find_doubt(restarter, run, &self.attempt, failed_at)? {
+        if let Some(doubt) = controls::find_doubt(restarter, run, &self.attempt, self.found_at)? {
             return Ok(Some(doubt));
         }
         if shrinks && self.state.kind == Crash::LosePages {
             self.shrink_pages(restarter, run)?;
         }
-        while self.repeats.0 < 2 && self.repeats.1 <= MAX_REPEATS && !restarter.is_interrupted() {
+        // One history proves an anomaly, but the machine can make one start fail.
+        let needs_repeat = self.state == found
+            && !self.attempt.decision.verdict.system_failures.is_empty()
+            && !self.attempt.has_anomaly();
+        while self.repeats.0 < 2
+            && self.repeats.1 <= MAX_REPEATS
+            && (restarter.may_reduce(self.found_at) || needs_repeat && !restarter.is_interrupted())
+        {
             let attempt = restarter.try_state(run, &self.state, false)?;
             self.repeats.0 += u32::from(self.is_like(&attempt));
             self.repeats.1 += u32::from(attempt.outcome() != RunOutcome::Interrupted);
         }
-        // One history proves an anomaly, but the machine can make one start fail.
-        let needs_repeat =
-            !self.attempt.decision.verdict.system_failures.is_empty() && !self.attempt.has_anomaly();
-        let has_recurred = self.repeats.0 > 1 || self.state != found;
         let message = format!("it occurred in 1 of {} restarts on its image", self.repeats.1);
-        Ok((needs_repeat && !has_recurred).then(|| Doubt::new(DoubtKind::NotRepeated, message)))
+        Ok((needs_repeat && self.repeats.0 < 2).then(|| Doubt::new(DoubtKind::NotRepeated, message)))
     }
 
     fn is_like(&self, attempt: &Attempt) -> bool {
@@ -83,7 +88,7 @@ impl Failing {
         run: Recorded<'_>,
         state: CrashState,
     ) -> Result<bool> {
-        if restarter.is_interrupted() || !state.is_trusted(&run.recording.disks) {
+        if !restarter.may_reduce(self.found_at) || !state.is_trusted(&run.recording.disks) {
             return Ok(false);
         }
         let attempt = restarter.decide_state(run, &state, false)?;

@@ -17,7 +17,7 @@ const NAME_CHANGES: usize = 2;
 /// Writes that continue each other within this time are probably one call that the kernel split.
 const SPLIT_WRITE: Duration = Duration::from_millis(1);
 
-fn stored_kind(kind: Crash) -> CrashKind {
+pub(super) fn stored_kind(kind: Crash) -> CrashKind {
     match kind {
         Crash::Kill => CrashKind::Kill,
         Crash::LoseData => CrashKind::LoseData,

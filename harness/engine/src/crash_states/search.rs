@@ -305,6 +305,20 @@ impl Search<'_> {
         if !is_new && self.finding.is_some() {
             return Ok(());
         }
+        let (earlier, crash) = (
+            &self.restarter.record.earlier_crashes,
+            explain::stored_kind(state.kind),
+        );
+        if !is_new && earlier.has_confirmed(&attempt.kinds(), crash) {
+            // The hunt only counts such a run.
+            self.finding = Some(Finding::new(
+                &self.restarter,
+                run,
+                Failing::new(state, attempt),
+                first_crash,
+            ));
+            return Ok(());
+        }
         self.note(format_args!(
             "confirming a failure on image {}: {problem}",
             self.counts.images
@@ -368,8 +382,9 @@ impl Search<'_> {
             let ends = one.shape.bytes().rev().zip(second.shape.bytes().rev());
             Reverse(ends.take_while(|(a, b)| a == b).count())
         });
+        let began = Instant::now();
         for candidate in candidates.iter().take(IMAGES_PER_RECOVERY) {
-            if self.restarter.is_interrupted() {
+            if !self.restarter.may_reduce(began) {
                 break;
             }
             let attempt = self.restarter.try_state(run, &candidate.state, false)?;

@@ -30,6 +30,7 @@ impl TestSpec {
         });
         let class = self.fault_target.map(|class| class.to_string());
         let target: Vec<&str> = self.fault_role.iter().chain(&class).map(String::as_str).collect();
+        let ingredients = Vec::from_iter(self.ingredients.iter().map(|one| one.name()));
         let flag = |name: &str, is_set: bool| {
             if is_set {
                 format!(" --{name}")
@@ -69,6 +70,11 @@ impl TestSpec {
             option("isolation", self.isolation),
             option("crash-states", self.crash_states.map(duration_arg)),
             flag("overlap", self.overlap),
+            option(
+                "combine",
+                (!ingredients.is_empty()).then(|| ingredients.join(",")),
+            ),
+            option("election-time", self.election_time.map(duration_arg)),
             flag("restart-crashed", self.restart_crashed),
             option("keep-data", self.keep_data_mb),
             option("seed", Some(self.seed)),

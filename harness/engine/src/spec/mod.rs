@@ -10,6 +10,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use perjury_checker::transactions::IsolationLevel;
+use perjury_nemesis::paced::Ingredient;
 use perjury_nemesis::{Node, TargetClass};
 use perjury_results::TestRecord;
 use perjury_results::crash_states::EarlierCrashes;
@@ -136,6 +137,12 @@ pub struct TestSpec {
     /// Whether faults come in pairs, one inside the other.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overlap: bool,
+    /// What the plan combines, if it consists of episodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ingredients: Vec<Ingredient>,
+    /// The unit of the times in those episodes.
+    #[serde(default, with = "text::optional", skip_serializing_if = "Option::is_none")]
+    pub election_time: Option<Duration>,
     /// Whether a node that crashes is restarted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart_crashed: bool,
@@ -180,7 +187,8 @@ impl TestSpec {
     pub fn clear_fault_options(&mut self) {
         (self.interval, self.fault_target, self.fault_role) = (None, None, None);
         self.failpoints.clear();
-        (self.overlap, self.crash_states) = (false, None);
+        self.ingredients.clear();
+        (self.overlap, self.election_time, self.crash_states) = (false, None, None);
     }
 
     /// A test without faults, with the default options.
@@ -210,6 +218,8 @@ impl TestSpec {
             crash_states: None,
             earlier_crashes: EarlierCrashes::default(),
             overlap: false,
+            ingredients: Vec::new(),
+            election_time: None,
             restart_crashed: false,
             keep_data_mb: None,
             plan: None,

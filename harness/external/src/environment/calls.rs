@@ -148,6 +148,15 @@ pub(super) struct Calls {
 }
 
 impl Calls {
+    /// How long a watch listens. Its timeout has to leave time for the response.
+    fn listen_ms(&self, timeout_ms: u64) -> u64 {
+        let wanted_ms = match self.resends.phase {
+            Phase::Main => self.deliveries.load.listen_ms(),
+            _ => WATCH_MS,
+        };
+        wanted_ms.min(timeout_ms - timeout_ms.div_ceil(3).min(WATCH_MS / 2))
+    }
+
     /// `operations` are those that the driver supports.
     pub fn new(
         system_file: &Arc<SystemFile>,
@@ -242,7 +251,7 @@ impl Calls {
             raw: self.model.is_some() && !has_driver && self.resends.phase == Phase::Start,
             // An attempt that follows a rejected one has less time.
             listen_ms: (call.f.name() == WATCH && self.model.is_none())
-                .then(|| WATCH_MS.min(addressed.timeout_ms * 2 / 3)),
+                .then(|| self.listen_ms(addressed.timeout_ms)),
             ..addressed
         };
         match (&call.f, &call.value) {

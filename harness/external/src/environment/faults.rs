@@ -235,8 +235,8 @@ impl ExternalCluster {
                 ))
             }
             ResolvedFault::Pause { nodes } => self.pause_all(nodes),
-            ResolvedFault::Cut { links } => self
-                .impair_links(id, links, LinkFault::Cut)
+            ResolvedFault::Cut { links, hold } => self
+                .impair_links(id, links, if *hold { LinkFault::Hold } else { LinkFault::Cut })
                 .map(|()| FaultEffect::new(false, format!("links cut: {}", links.len()))),
             ResolvedFault::Packets { links, packets } => self
                 .impair_links(id, links, LinkFault::Packets(*packets))
@@ -415,7 +415,7 @@ impl ExternalCluster {
                     })
                     .map_err(|error| error.to_string())
             }
-            ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => {
+            ResolvedFault::Cut { links, .. } | ResolvedFault::Packets { links, .. } => {
                 Ok(self.restore_links(id, &links))
             }
             _ => Ok(FaultEffect::default()),

@@ -45,7 +45,7 @@ fn is_probe(request: &Request) -> bool {
 /// Chooses how each request of a run is sent.
 #[derive(Debug)]
 pub struct Deliveries {
-    load: Load,
+    pub(crate) load: Load,
     rng: ChaCha8Rng,
     /// The choice among equivalent requests.
     pub(super) variants: variants::Variants,

@@ -58,6 +58,7 @@ pub fn obstacle(
         LoadOption::Bursts | LoadOption::Pipeline if system_file.max_outage.is_some() => {
             Some(format!("{file} has `max_outage`, and idle clients would prolong an outage"))
         }
+        LoadOption::WatchTime => None,
         LoadOption::Bursts => (spec.rate == 0.0).then(|| "it varies the rate, and --rate is 0".to_owned()),
         LoadOption::Pipeline if spec.load.has(LoadOption::Reconnects) => Some("--reconnects needs a connection for each client".to_owned()),
         LoadOption::Reconnects if spec.load.has(LoadOption::Pipeline) => Some("with --pipeline, clients share their connections".to_owned()),

@@ -40,7 +40,7 @@ impl MaelstromCluster {
                     format!("paused {}", list_nodes(nodes)),
                 ))
             }
-            ResolvedFault::Cut { links } => impair(&mut self.network, links, LinkFault::Cut),
+            ResolvedFault::Cut { links, .. } => impair(&mut self.network, links, LinkFault::Cut),
             ResolvedFault::Packets { links, packets } => {
                 impair(&mut self.network, links, LinkFault::Packets(*packets))
             }

@@ -155,6 +155,18 @@ impl FaultSchedule {
         self.situation.active().is_empty()
     }
 
+    /// The same, apart from those that last for the whole run.
+    pub(crate) fn is_settled(&self) -> bool {
+        let mut active = self.situation.active().iter();
+        active
+            .all(|(id, fault)| matches!(fault, ResolvedFault::Packets { .. }) && self.plan.is_background(*id))
+    }
+
+    /// Whether the environment has yet to report the injection of some fault.
+    pub(crate) fn awaits_injection(&self) -> bool {
+        self.situation.active().keys().any(|id| self.is_injecting(*id))
+    }
+
     /// The kinds of the faults whose time had come, or of `all` in the plan.
     pub(crate) fn due_kinds(&self, all: bool) -> Vec<&'static str> {
         let due = self.plan.steps[..if all { self.plan.steps.len() } else { self.next }]
@@ -235,7 +247,7 @@ impl FaultSchedule {
             .values()
             .filter(is_active)
             .filter_map(|entry| match &self.records[entry.record].fault {
-                ResolvedFault::Cut { links } => Some(links),
+                ResolvedFault::Cut { links, .. } => Some(links),
                 _ => None,
             })
     }

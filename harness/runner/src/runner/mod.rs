@@ -6,6 +6,7 @@ mod finish;
 mod key_trial;
 mod operations;
 mod phase;
+mod planned_load;
 mod recovery;
 mod restart;
 mod resume;
@@ -43,6 +44,7 @@ use crate::script::{Script, ScriptedOperation};
 use crate::step::{Action, Answer, ClusterView, DRIVER_TIMEOUT, Input, Notice, Phase, Receipt};
 use crate::timers::{Timer, Timers};
 use comparison::Comparison;
+use planned_load::PlannedLoad;
 use recovery::WriteCheck;
 use restart::Restart;
 pub use resume::Resume;
@@ -95,6 +97,7 @@ pub struct Runner {
     pub(crate) pace: RateLimiter,
     load_fit: LoadFit,
     stall: Stall,
+    planned_load: PlannedLoad,
     /// Whether clients can be sent to the nodes that a fault has spared. Steps and pinned clients cannot.
     probes_outages: bool,
     /// Whether a compare-and-set has succeeded outside the history.
@@ -183,6 +186,7 @@ impl Runner {
             pace: RateLimiter::new(&options, needs_contention),
             load_fit: LoadFit::new(&options),
             stall: Stall::default(),
+            planned_load: PlannedLoad::default(),
             probes_outages,
             has_late_swap: false,
             watch: external.map(|external| FailoverWatch::new(options.nodes, external)),
@@ -465,6 +469,10 @@ impl Runner {
         if self.script.is_some() {
             return self.follow_script(out);
         }
+        if self.is_quiet_period() {
+            return self.read_quietly(out);
+        }
+        self.write_backlog(out);
         self.probe_outage(out);
         if self.workload.rounds().is_some() {
             return self.start_due_rounds(out);
@@ -546,6 +554,8 @@ impl Runner {
                 next_ns = next_ns.min(script.due_ns(&self.clients).unwrap_or(u64::MAX));
             } else if self.now_ns < self.load_fit.resume_ns {
                 next_ns = next_ns.min(self.load_fit.resume_ns);
+            } else if self.is_quiet_period() {
+                next_ns = next_ns.min(self.planned_load.next_read_ns);
             } else if self.available_clients() > 0 {
                 next_ns = next_ns.min(self.pace.due_ns().unwrap_or(u64::MAX));
             }

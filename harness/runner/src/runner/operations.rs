@@ -167,6 +167,7 @@ impl Runner {
             self.baseline.on_completed(operation);
             if has_written(operation, &self.clients[client].updates) {
                 self.stall.on_written(self.now_ns);
+                self.planned_load.on_written(open.node, self.clients.active);
             }
         }
         if let Some(keys) = &mut self.fresh_keys {

@@ -30,7 +30,7 @@ use crate::timers::Timer;
 const DAMAGED_GRACE_MS: u64 = 5_000;
 
 /// How many of the workload's calls are generated to find a write.
-const WRITE_CANDIDATES: usize = 64;
+pub(super) const WRITE_CANDIDATES: usize = 64;
 
 /// The attempts to get one write accepted. They follow the final reads and are not part of the history, so they can neither
 /// overwrite a lost value nor repair a replica before it is read.

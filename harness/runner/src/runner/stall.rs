@@ -45,6 +45,7 @@ impl Runner {
         let is_healthy = |watch: &FailoverWatch| watch.count_hit() == 0;
         self.probes_outages
             && self.script.is_none()
+            && !self.is_quiet_period()
             && (self.has_spared_majority()
                 || self.max_outage_ms().is_some() && self.watch.as_ref().is_some_and(is_healthy))
     }

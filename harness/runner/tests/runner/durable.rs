@@ -113,7 +113,7 @@ impl Cluster {
             target: Target::Nodes((1..=self.options.nodes).map(Node).collect()),
             crash: self.crash,
         });
-        let steps = [(20, kill), (22, StepKind::Heal)].map(|(at_ms, what)| PlanStep { at_ms, id: 1, what });
+        let steps = [(20, kill), (22, StepKind::Heal)].map(|(at_ms, what)| PlanStep::new(at_ms, 1, what));
         Runner::new(self.options.clone(), workload, Plan { steps: steps.into() }).unwrap()
     }
 

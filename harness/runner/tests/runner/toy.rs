@@ -231,7 +231,7 @@ impl Toy {
             let link = Link { from, to };
             self.faults
                 .values()
-                .any(|f| matches!(f, ResolvedFault::Cut { links } if links.contains(&link)))
+                .any(|f| matches!(f, ResolvedFault::Cut { links, .. } if links.contains(&link)))
         };
         let mut peers = (1..=self.nodes).map(Node).filter(|peer| !self.stopped(*peer));
         let near = peers

@@ -13,7 +13,7 @@ use super::choices::has_kind;
 const MAX_SHAPES: usize = 5_000;
 
 /// The live faults that took effect and when they were active, in the order of their injection.
-fn effective(faults: &[FaultRecord]) -> Vec<(&FaultRecord, Range<u64>)> {
+pub(super) fn effective(faults: &[FaultRecord]) -> Vec<(&FaultRecord, Range<u64>)> {
     let faults = faults
         .iter()
         .filter(|fault| fault.effect.took_effect && fault.id != CRASH_FAULT_ID);
@@ -97,6 +97,7 @@ pub(super) fn add(sum: &mut HuntCoverage, more: HuntCoverage) {
     sum.runs = sum.runs.saturating_add(more.runs);
     add_counts(&mut sum.workloads, more.workloads);
     add_counts(&mut sum.settings, more.settings);
+    add_counts(&mut sum.ingredients, more.ingredients);
     add_counts(&mut sum.faults, more.faults);
     add_counts(&mut sum.failpoints, more.failpoints);
     add_counts(&mut sum.shapes, more.shapes);

@@ -20,9 +20,11 @@ const MIN_RESTARTS: f64 = 4.0;
 /// The cost of a restart until one was measured.
 const ASSUMED_RESTART_SECONDS: f64 = 0.5;
 
-/// Beyond this cost of a restart, or this many recordings in a row without a new shape, crash states get less time.
+/// Beyond this cost of a restart, crash states get less time.
 const SLOW_RESTART_SECONDS: f64 = 8.0;
-const STALE_RUNS: f64 = 30.0;
+
+/// The weight of the latest recording in the share of those that found something new.
+const YIELD_SMOOTHING: f64 = 0.15;
 
 /// Live faults get at most this many times as much time as crash states.
 const MAX_PENALTY: f64 = 6.0;
@@ -36,7 +38,10 @@ pub(super) struct CrashBudget {
     credit: f64,
     /// The seconds that a restart took in the latest search, by the number of nodes.
     restart_seconds: BTreeMap<Option<u16>, f64>,
-    stale_runs: u32,
+    /// The share of the latest recordings that had neither a new shape nor a new failure.
+    stale_share: f64,
+    /// A search keeps a core busy, and so takes the place of this many runs with live faults.
+    pub clusters_per_core: f64,
     failed_runs: u64,
     useful_runs: u64,
 }
@@ -75,11 +80,11 @@ impl CrashBudget {
         Duration::from_secs_f64(*measured.unwrap_or(&ASSUMED_RESTART_SECONDS))
     }
 
-    /// Counts a run. `is_new` says whether it was the first to try some shape.
+    /// Counts a run. `is_new` says whether it was the first to try some shape or to have some failure.
     pub fn add(&mut self, spec: &TestSpec, line: &RunLine, is_new: bool) {
         self.credit += self.credit_for(spec, Duration::from_millis(line.took_ms));
         let Some(counts) = &line.crash_states else { return };
-        self.stale_runs = if is_new { 0 } else { self.stale_runs + 1 };
+        self.stale_share += YIELD_SMOOTHING * (f64::from(!is_new) - self.stale_share);
         // An early failure says little about the cost: it may have waited for a recovery that never came.
         if line.outcome == RunOutcome::Invalid && (counts.images as f64) < MIN_RESTARTS {
             return;
@@ -98,8 +103,9 @@ impl CrashBudget {
     fn credit_for(&self, spec: &TestSpec, time: Duration) -> f64 {
         let slowness = self.restart(spec.nodes).as_secs_f64() / SLOW_RESTART_SECONDS;
         let penalty = slowness
-            .max(f64::from(self.stale_runs) / STALE_RUNS)
-            .clamp(1.0, MAX_PENALTY);
+            .max(1.0 / (1.0 - self.stale_share))
+            .clamp(1.0, MAX_PENALTY)
+            * self.clusters_per_core.max(1.0);
         time.as_secs_f64()
             * if spec.crash_states.is_some() {
                 -penalty
@@ -117,8 +123,8 @@ mod tests {
     use super::*;
 
     /// The percentage of two hours that recordings get.
-    fn share(restart_ms: u64, has_new_shapes: bool) -> u64 {
-        let (mut budget, mut spent_ms) = (CrashBudget::default(), [0, 0]);
+    fn share(restart_ms: u64, runs_per_new_shape: u64) -> u64 {
+        let (mut budget, mut spent_ms, mut recordings) = (CrashBudget::default(), [0, 0], 0_u64);
         while spent_ms[0] + spent_ms[1] < 7_200_000 {
             let mut spec = TestSpec::new(Target::Bundled(Default::default()), 1);
             let mut line = RunLine::new(1, None, RunOutcome::Valid);
@@ -133,18 +139,20 @@ mod tests {
                     serde_json::from_value(json!({"images": images - 1, "took_ms": images * restart_ms}))
                         .ok();
             }
-            budget.add(&spec, &line, has_new_shapes);
+            recordings += u64::from(spec.crash_states.is_some());
+            budget.add(&spec, &line, recordings.is_multiple_of(runs_per_new_shape));
             spent_ms[usize::from(spec.crash_states.is_some())] += line.took_ms;
         }
         100 * spent_ms[1] / (spent_ms[0] + spent_ms[1])
     }
 
     #[test]
-    fn crash_states_get_half_of_the_time_unless_they_are_slow_or_exhausted() {
+    fn crash_states_get_up_to_half_of_the_time_as_their_speed_and_yield_earn() {
         for restart_ms in [50, 4_000] {
-            assert!((48..=52).contains(&share(restart_ms, true)));
+            assert!((48..=52).contains(&share(restart_ms, 1)));
         }
-        assert!((15..25).contains(&share(32_000, true)));
-        assert!((14..30).contains(&share(50, false)));
+        assert!((15..25).contains(&share(32_000, 1)));
+        assert!((22..28).contains(&share(50, 3)));
+        assert!((14..17).contains(&share(50, u64::MAX)));
     }
 }

@@ -34,7 +34,7 @@ impl Group {
         self.kind == kind
             && (self.is_known || traits.is_none_or(|other| self.traits.covers(other)))
             && match (self.crash, crash) {
-                (Some(own), Some(other)) => own as u8 <= other as u8,
+                (Some(own), Some(other)) => own <= other,
                 (own, other) => own == other,
             }
     }

@@ -10,6 +10,8 @@ use perjury_verdict::failure_kinds::{CountedFailure, CountedRun, RunClass};
 use perjury_verdict::output::FirstPanic;
 use serde::{Deserialize, Serialize};
 
+use super::reactions::Reactions;
+
 /// The kind of a run that had a harness error.
 pub(super) const HARNESS_ERROR: &str = "harness error";
 
@@ -30,6 +32,8 @@ pub struct RunLine {
     pub(super) fault_ms: u64,
     #[serde(default)]
     pub(super) coverage: HuntCoverage,
+    #[serde(skip)]
+    pub(super) reactions: Reactions,
     /// Set for every recording, also if it had no images.
     pub(super) crash_states: Option<CrashStateCounts>,
     /// Why the hunt had no crash states after it.
@@ -84,6 +88,7 @@ impl RunLine {
             took_ms: 0,
             fault_ms: 0,
             coverage: HuntCoverage::default(),
+            reactions: Reactions::default(),
             crash_states: None,
             crash_obstacle: None,
             crash: None,

@@ -89,9 +89,9 @@ fn probability(option: LoadOption, is_recording: bool) -> f64 {
     match (option, is_recording) {
         (LoadOption::ValueSize, true) => 0.95,
         (LoadOption::Pipeline, true) => 0.8,
-        (LoadOption::ValueSize, false)
+        (LoadOption::ValueSize | LoadOption::WatchTime, false)
         | (LoadOption::Deletes | LoadOption::ColdKeys | LoadOption::Bursts, true) => 0.5,
-        (LoadOption::Reconnects, true) => 0.0,
+        (LoadOption::Reconnects | LoadOption::WatchTime, true) => 0.0,
         (LoadOption::Pipeline | LoadOption::Bursts, false) => 0.15,
         _ => 0.25,
     }
@@ -140,6 +140,7 @@ fn candidates(option: LoadOption, test: &TestSpec, system_file: &SystemFile, wor
         // A system behind a driver may be far slower than Redis.
         LoadOption::Pipeline if test.crash_states.is_some() && !system_file.clients.has_driver() => vec![32],
         LoadOption::Reconnects => up_to(1000.0 * MAX_RECONNECTS_PER_SECOND / rate),
+        LoadOption::WatchTime => up_to(1000.0 * seconds / 3.0),
         LoadOption::TxnPause => up_to(test.request_timeout.as_millis() as f64 / 10.0),
         _ => option.typical_values().into(),
     }

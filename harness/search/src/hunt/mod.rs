@@ -3,15 +3,19 @@
 //! It continues after a failure, because a frequent crash would otherwise hide a rare loss of data.
 
 mod baseline;
+mod capacity;
 mod choices;
+mod combinations;
 mod control;
 mod coverage;
 mod crash_budget;
+mod deadline;
 mod group;
 mod line;
 mod load;
 mod page;
 mod planner;
+mod reactions;
 mod repeat;
 mod schedule;
 mod selection;
@@ -19,6 +23,7 @@ mod tally;
 #[cfg(test)]
 mod tests;
 mod totals;
+mod usage;
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -27,6 +32,7 @@ use std::time::{Duration, Instant};
 
 use perjury_engine::{Environment, Error, Result, TestSpec};
 use perjury_external::credentials;
+use perjury_external::layout::allows_parallel_clusters;
 use perjury_results::hunt::{HuntCoverage, HuntCrashStates, describe_finding, further_counterexamples};
 use perjury_results::{Evidence, RunOutcome, plural};
 use perjury_runner::exit;
@@ -36,24 +42,22 @@ use perjury_verdict::failure_kinds::{CountedRun, RunClass, count_run};
 use crate::hidden;
 use crate::launcher::{Launcher, ScratchRun, default_jobs};
 pub use baseline::Baseline;
+use capacity::Capacity;
 pub use choices::Choices;
+use deadline::{Deadline, fit, fits};
 pub use group::ShrinkCommand;
 pub use line::RunLine;
 use line::{HARNESS_ERROR, KeptRun};
 pub use page::{Page, earlier_hunts};
 use planner::Planner;
 pub use planner::RUN_VARIABLE;
+use reactions::Reactions;
 pub use tally::Tally;
 pub use totals::Totals;
+use usage::Meter;
 
 /// A hunt ends if this many runs had a harness error before any had a verdict.
 const MAX_FIRST_ERRORS: u64 = 3;
-
-/// After this many runs in a row without overload, a hunt that has slowed down runs one more cluster again.
-const CALM_RUNS: u64 = 4;
-
-/// A shorter main phase shows too little.
-const MIN_TIME_LIMIT: Duration = Duration::from_secs(3);
 
 /// In a hunt of only crash states, the default limit on the search of one recording.
 pub const MAX_SEARCH: Duration = Duration::from_secs(300);
@@ -114,7 +118,7 @@ pub struct Hunt<'a> {
     pub store: &'a Path,
     /// How long the hunt may take.
     pub limit: Option<Duration>,
-    /// How many clusters run at once. By default, the number falls if the machine is overloaded.
+    /// How many clusters run at once. By default, as many as the machine has room for.
     pub jobs: Option<u16>,
 }
 
@@ -160,12 +164,16 @@ impl Examined {
                 .as_ref()
                 .map(perjury_results::hunt::FailureTraits::of)
                 .unwrap_or_default(),
+            reactions: evidence
+                .as_ref()
+                .map(|one| Reactions::of(&one.history, &one.faults, test.nodes))
+                .unwrap_or_default(),
             crash: evidence
                 .iter()
                 .flat_map(|one| &one.crashes)
                 .flat_map(|all| &all.crashes)
                 .map(|crash| crash.kind)
-                .max_by_key(|kind| *kind as u8),
+                .max(),
             ..RunLine::of_verdict(test.seed, &test.workload, verdict, &counted)
         };
         Examined {
@@ -201,6 +209,11 @@ impl Hunt<'_> {
             .unwrap_or_else(|| default_jobs(Some(&self.choices.system_file)))
     }
 
+    /// Whether that number follows the use of the machine.
+    pub fn fills_machine(&self) -> bool {
+        self.jobs.is_none() && allows_parallel_clusters(&self.choices.system_file)
+    }
+
     /// The tally before the first run: what can be covered, and what earlier hunts have covered.
     pub fn initial_tally(&self) -> Tally {
         let mut coverage = self.choices.scope();
@@ -227,7 +240,11 @@ impl Hunt<'_> {
     /// # Errors
     /// If a run could not be stored, and no violation was found.
     pub fn run(&self, launcher: &dyn Launcher, listener: &mut dyn FnMut(Event<'_>)) -> Result<Tally> {
-        let (mut planner, mut jobs, store) = (Planner::new(self), self.initial_jobs(), self.store);
+        let (mut planner, store) = (Planner::new(self), self.store);
+        let mut capacity = match self.fills_machine() {
+            true => Capacity::starting_at(self.initial_jobs()),
+            false => Capacity::fixed(self.initial_jobs()),
+        };
         if matches!(self.start, Start::Run(_)) && planner.first.is_none() {
             listener(Event::Note(format!(
                 "warning: ignoring {RUN_VARIABLE}, which is not a run of this hunt"
@@ -242,25 +259,28 @@ impl Hunt<'_> {
         let (began, mut tally, mut error) = (Instant::now(), self.initial_tally(), None);
         let (baseline, table) = (&self.baseline, &self.choices.system_file.hunt);
         let is_known = &|failure: &NamedFailure| baseline.contains(failure) || table.is_known(failure);
-        let time_left = |overhead: Option<Duration>| {
-            Some(
-                self.limit?
-                    .saturating_sub(began.elapsed() + overhead.unwrap_or_default()),
-            )
-        };
+        let (mut deadline, mut meter) = (Deadline::new(self.limit), Meter::new());
         std::thread::scope(|scope| {
             let (sender, finished) = mpsc::channel();
-            let (mut started, mut running, mut calm_runs) = (0, Vec::new(), 0);
-            // The least that a run took besides its main phase. One that fails may wait for minutes.
-            let mut overhead: Option<Duration> = None;
+            let (mut started, mut running) = (0, Vec::new());
             // The first stays here while it runs, which keeps other runs from starting.
             let mut repeats: VecDeque<TestSpec> = VecDeque::new();
             loop {
-                while running.len() < usize::from(jobs) && !launcher.is_interrupted() && started < self.runs {
+                if let Some(usage) = meter.sample() {
+                    capacity.observe(&usage, running.len());
+                }
+                if deadline.is_over(began.elapsed(), tally.totals().failed > 0) {
+                    launcher.interrupt();
+                }
+                planner.budget.clusters_per_core = f64::from(capacity.jobs()) / usage::cores();
+                while running.len() < usize::from(capacity.jobs())
+                    && !launcher.is_interrupted()
+                    && started < self.runs
+                {
                     if !running.is_empty() && !repeats.is_empty() {
                         break;
                     }
-                    let left = time_left(overhead);
+                    let left = deadline.left(began.elapsed());
                     // A shortened repeat would have other faults.
                     repeats.retain(|spec| fits(spec, left));
                     let is_repeat = !repeats.is_empty();
@@ -301,17 +321,17 @@ impl Hunt<'_> {
                 if running.is_empty() {
                     break;
                 }
-                let mut run = loop {
-                    listener(Event::Running(&running, &tally));
-                    if let Ok(run) = finished.recv_timeout(Duration::from_secs(1)) {
-                        break run;
-                    }
+                listener(Event::Running(&running, &tally));
+                let Ok(mut run) = finished.recv_timeout(Duration::from_secs(1)) else {
+                    continue;
                 };
                 running.retain(|other| other.spec.seed != run.spec.seed);
                 if run.is_repeat {
                     repeats.pop_front();
                 }
-                overhead = overhead.into_iter().chain(run.overhead()).min();
+                run.overhead()
+                    .into_iter()
+                    .for_each(|overhead| deadline.add_overhead(overhead));
                 if let Some(reason) = run.reason_not_to_count(launcher.is_interrupted()) {
                     match &mut run.result {
                         // It must not make its workload unknown, but what it did show is listed.
@@ -330,21 +350,16 @@ impl Hunt<'_> {
                     && run.result.as_ref().is_ok_and(|one| {
                         one.scratch.run.test.overload.is_some() && one.counted.class != RunClass::Valid
                     });
-                calm_runs = if was_overloaded { 0 } else { calm_runs + 1 };
-                if calm_runs >= CALM_RUNS && jobs < self.initial_jobs() {
-                    (jobs, calm_runs) = (jobs + 1, 0);
-                }
-                if was_overloaded && self.jobs.is_none() && jobs > 1 {
-                    jobs -= 1;
+                if capacity.on_finished(was_overloaded) {
                     listener(Event::Note(format!(
                         "the machine was overloaded: continuing with {} at a time",
-                        plural(jobs.into(), "cluster")
+                        plural(capacity.jobs().into(), "cluster")
                     )));
                 }
                 let may_repeat = !run.is_repeat
                     && !launcher.is_interrupted()
                     && started + (repeats.len() as u64) < self.runs
-                    && fits(&run.spec, time_left(overhead));
+                    && fits(&run.spec, deadline.left(began.elapsed()));
                 let examined = run.result.as_ref().ok().filter(|_| may_repeat);
                 let repeat = examined.and_then(|one| repeat::with_less_load(&run.spec, &one.counted));
                 if run
@@ -456,6 +471,9 @@ impl Hunt<'_> {
                 settings: settings
                     .map(|setting| (setting, line.is_decided().into()))
                     .collect(),
+                ingredients: (spec.ingredients.iter())
+                    .map(|one| (one.to_string(), line.is_decided().into()))
+                    .collect(),
                 failpoints: scratch.failpoints()?,
                 shapes: scratch.shapes()?,
                 ..coverage::of_faults(&evidence.faults, &self.choices.faults_of(spec))
@@ -505,27 +523,6 @@ impl Finished {
             format!("seed {seed}: not counted, because the hunt ended before the run had a verdict{reason}")
         })
     }
-}
-
-fn fits(spec: &TestSpec, left: Option<Duration>) -> bool {
-    left.is_none_or(|left| left >= spec.time_limit.into_iter().chain(spec.crash_states).sum())
-}
-
-/// Shortens a test's main phase to the time that is left, so that the end of the hunt never takes away its recovery and
-/// final reads. Returns whether that was necessary, or `None` if too little time is left.
-///
-/// A recording has its search shortened instead, which needs the time of a `restart` for its control and for an image.
-fn fit(spec: &mut TestSpec, left: Option<Duration>, restart: Duration) -> Option<bool> {
-    let Some(left) = left.filter(|_| !fits(spec, left)) else {
-        return Some(false);
-    };
-    let seconds = Duration::from_secs(left.as_secs_f64().round() as u64);
-    if let Some(search) = &mut spec.crash_states {
-        *search = seconds.saturating_sub(spec.time_limit.unwrap_or_default());
-        return (*search > 2 * restart).then_some(true);
-    }
-    spec.time_limit = spec.time_limit.min(Some(seconds));
-    (seconds >= MIN_TIME_LIMIT).then_some(true)
 }
 
 /// A violation stays one if its run could not be stored.

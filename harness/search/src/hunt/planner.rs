@@ -11,6 +11,7 @@ use rand::RngExt;
 use super::choices::Recipe;
 use super::control::Controls;
 use super::crash_budget::CrashBudget;
+use super::reactions::ReactionLog;
 use super::schedule::Schedule;
 use super::selection::Selection;
 use super::{Hunt, RunLine, RunningTest, Start, Tally, coverage, load};
@@ -21,12 +22,16 @@ pub const RUN_VARIABLE: &str = "PERJURY_HUNT_RUN";
 /// With less time left, a hunt has only short recordings.
 const MIN_LEFT_FOR_CATCH_UP: Duration = Duration::from_secs(40);
 
+/// The longest search for a milder crash with the same failure.
+const MAX_REDUCTION: Duration = Duration::from_secs(30);
+
 pub(super) struct Planner<'a> {
     hunt: &'a Hunt<'a>,
     selection: Selection<'a>,
     pub budget: CrashBudget,
     has_opening: bool,
     controls: Controls,
+    reactions: ReactionLog,
     /// The run that [`Start::Run`] names, if it is one of this hunt.
     pub first: Option<Recipe>,
     runs: u64,
@@ -50,6 +55,7 @@ impl<'a> Planner<'a> {
             budget: CrashBudget::default(),
             runs: 0,
             controls: Controls::default(),
+            reactions: ReactionLog::default(),
             recipes: BTreeMap::new(),
             has_crash_states: hunt.choices.has_crash_states(),
         }
@@ -88,10 +94,18 @@ impl<'a> Planner<'a> {
                 let (schedule, spec) = hunt.choices.test_for(seed);
                 return Some(self.complete(spec, schedule, seed, tally));
             }
-            None => self.selection.select_live(seed, &tally.coverage),
+            None => {
+                let mut recipe = self.selection.select_live(seed, &tally.coverage);
+                recipe.reactions = self.reactions.expected(&recipe.settings);
+                recipe
+            }
         };
         let spec = hunt.choices.test_of(&recipe).expect("the recipe is of this hunt");
         let mut spec = self.complete(spec, recipe.schedule, recipe.load_seed, tally);
+        if let Some(search) = spec.crash_states {
+            let spare = left.map(|left| left.saturating_sub(search).min(MAX_REDUCTION));
+            spec.earlier_crashes.reduction_ms = spare.map(|spare| spare.as_millis() as u64);
+        }
         if let Rerun::Program(command) = &mut spec.rerun {
             let text = serde_json::json!(recipe).to_string();
             *command = format!("{RUN_VARIABLE}={} {command}", shell_quote(&text));
@@ -128,6 +142,7 @@ impl<'a> Planner<'a> {
             *search = choices.only_crash_states().unwrap_or(*search).min(*search);
             let kinds = tally.settled_kinds().chain(baseline).chain(table.known_kinds());
             spec.earlier_crashes.kinds = kinds.map(str::to_owned).collect();
+            spec.earlier_crashes.confirmed = tally.confirmed_kinds();
             spec.earlier_crashes.shapes.clone_from(&tally.coverage.shapes);
         }
         (self.hunt.adjust)(&mut spec);
@@ -144,13 +159,18 @@ impl<'a> Planner<'a> {
     /// Learns from a run that the tally does not have yet. Returns the reason if the hunt has no crash states from now on.
     pub fn learn(&mut self, spec: &TestSpec, line: &RunLine, tally: &Tally) -> Option<String> {
         self.controls.learn(spec, line);
-        if let Some(recipe) = self.recipes.remove(&spec.seed)
-            && coverage::sees_more(&line.coverage, &tally.coverage)
-        {
-            self.selection.favour(recipe);
+        if let Some(recipe) = self.recipes.remove(&spec.seed) {
+            self.reactions.add(recipe.settings.clone(), line.reactions);
+            if coverage::sees_more(&line.coverage, &tally.coverage) {
+                self.selection.favour(recipe);
+            }
         }
-        self.budget
-            .add(spec, line, coverage::tries_more(&line.coverage, &tally.coverage));
+        let has_new_failure = !line.failures.is_empty() && tally.is_first(line);
+        self.budget.add(
+            spec,
+            line,
+            has_new_failure || coverage::tries_more(&line.coverage, &tally.coverage),
+        );
         (self.budget.is_futile() && std::mem::take(&mut self.has_crash_states)).then(|| {
             let last = line
                 .kept

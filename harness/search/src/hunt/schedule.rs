@@ -35,6 +35,8 @@ pub(super) enum Schedule {
     Failovers,
     /// A few seconds of high contention without faults, which is all that most races in services need. Only the opening has it.
     Contended,
+    /// Episodes of ordinary faults, with ingredients. Only a hunt's selection has it, not the test of a single seed.
+    Combined,
     /// A recording of a few seconds, with maintenance and restarts.
     CrashStates,
     /// A recording in which a follower falls far behind.
@@ -74,6 +76,8 @@ impl Schedule {
         match self {
             // Most other faults test the store more than the service.
             Schedule::Requests | Schedule::LostCommits => 14,
+            // It has the most faults in a minute, and the most combinations to try.
+            Schedule::Combined => 16,
             Schedule::FunctionKills => 4,
             Schedule::Plain
             | Schedule::FileErrors

@@ -17,6 +17,7 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
 use super::choices::{Choices, MAIN_FAULTS, NODES, Part, Recipe, are_distinct, effect_of};
+use super::combinations::Combinations;
 use super::schedule::Schedule;
 
 /// The first runs, which find most bugs of a system that has not been tested before. Each fault of a node comes alone: a
@@ -40,15 +41,18 @@ const MAX_ATTEMPTS: u64 = 2;
 /// The probability that a run that reached something new is varied when its schedule is due.
 const VARIATIONS: f64 = 0.35;
 
+/// A run with ingredients is the best of this many.
+const CANDIDATES: usize = 20;
+
 /// These workloads never overwrite a value, so they show any write that is lost or reordered, and get more runs.
 const CUMULATIVE_WORKLOADS: [&str; 3] = ["txn-append", "set", "append"];
-const CUMULATIVE_SHARE: f64 = 8.0;
+const CUMULATIVE_SHARE: f64 = 4.0;
 
 /// A workload's share of the recordings. Unique padded values can be found in a journal, single values are cheap to read, and
 /// collections hide no lost write.
 fn recorded_share(workload: &str) -> f64 {
     match workload {
-        "set" => 30.0,
+        "set" => 20.0,
         "append" => 15.0,
         "cas" | "txn-register" | "txn-append" | "table" => 8.0,
         "register" | "delete" | "queue" | "scan" | "txn-scan" => 3.0,
@@ -71,6 +75,7 @@ pub(super) struct Selection<'a> {
     attempts: BTreeMap<String, BTreeMap<Schedule, u64>>,
     /// The latest run that reached something new, until it is varied.
     promising: BTreeMap<Schedule, Recipe>,
+    combinations: Combinations,
 }
 
 impl<'a> Selection<'a> {
@@ -82,6 +87,7 @@ impl<'a> Selection<'a> {
             runs: BTreeMap::new(),
             attempts: BTreeMap::new(),
             promising: BTreeMap::new(),
+            combinations: Combinations::default(),
         }
     }
 
@@ -132,7 +138,11 @@ impl<'a> Selection<'a> {
                 };
             }
         }
-        let mut recipe = self.select(seed, &Schedule::LIVE, coverage);
+        let mut recipe = self.select(
+            seed,
+            &[&Schedule::LIVE[..], &[Schedule::Combined]].concat(),
+            coverage,
+        );
         if let Some(graceful) = &self.choices.instead_of_kill
             && self.live_runs() > self.live_attempts(graceful.name) * RUNS_PER_GRACEFUL
         {
@@ -173,11 +183,26 @@ impl<'a> Selection<'a> {
         });
         let fresh = due.expect("every fault has a schedule");
         *self.runs.entry(fresh.schedule).or_default() += 1;
+        if fresh.schedule == Schedule::Combined {
+            return self.combine(seed, coverage).unwrap_or(fresh);
+        }
         let varies = !fresh.faults.iter().any(is_untried) && rng.random_bool(VARIATIONS);
         match varies.then(|| self.promising.remove(&fresh.schedule)).flatten() {
             Some(parent) => vary(parent, fresh, rng),
             None => fresh,
         }
+    }
+
+    fn combine(&mut self, seed: u64, coverage: &HuntCoverage) -> Option<Recipe> {
+        let (rng, schedule) = (&mut stream(seed, "hunt/candidates"), Schedule::Combined);
+        let weights = |part: Part<'_>| self.weight(part, schedule, coverage);
+        let candidates = (0..CANDIDATES).filter_map(|_| {
+            self.choices
+                .choose(rng.random::<u32>().into(), schedule, &weights)
+        });
+        let candidates = Vec::from_iter(candidates);
+        let best = self.combinations.choose(candidates.into_iter())?;
+        Some(Recipe { seed, ..best })
     }
 
     /// Counts the parts of a test that was started.
@@ -448,7 +473,7 @@ mod tests {
 
     #[test]
     fn holds_and_crashes_at_file_points_get_several_runs_of_their_own() {
-        let tests = hunt(1, 40, "", &mut HuntCoverage::default());
+        let tests = hunt(1, 76, "", &mut HuntCoverage::default());
         for names in [&["hold"][..], &["file-kill", "file-power-failure"]] {
             let has_only = |test: &&TestSpec| test.nemesis.split(',').all(|name| names.contains(&name));
             assert!(tests.iter().filter(has_only).count() >= 4, "{names:?}");
@@ -497,7 +522,7 @@ mod tests {
     #[test]
     fn a_fault_without_effect_becomes_rare() {
         let runs = |futile| {
-            let tests = hunt(1, 33, futile, &mut HuntCoverage::default());
+            let tests = hunt(1, 62, futile, &mut HuntCoverage::default());
             tests
                 .iter()
                 .filter(|test| test.nemesis.contains("hold-kill"))
@@ -508,7 +533,7 @@ mod tests {
 
     #[test]
     fn an_interpreter_is_crashed_at_file_points_instead_of_functions() {
-        let tests = hunt(1, 20, "hold", &mut HuntCoverage::default());
+        let tests = hunt(1, 38, "hold", &mut HuntCoverage::default());
         let is_crash = |name| ["file-kill", "file-power-failure"].contains(&name);
         let runs = tests
             .iter()
@@ -519,7 +544,7 @@ mod tests {
 
     #[test]
     fn an_interpreter_gets_one_run_with_holds_and_several_with_rapid_restarts() {
-        let tests = hunt(1, 20, "hold", &mut HuntCoverage::default());
+        let tests = hunt(1, 38, "hold", &mut HuntCoverage::default());
         let with = |name| tests.iter().filter(move |test| test.nemesis.contains(name));
         assert_eq!(with("hold").count(), 1);
         let is_rapid = |test: &&TestSpec| test.interval.is_some_and(|interval| interval.as_secs() <= 2);

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use perjury_results::crash_states::CrashKind;
 use perjury_results::hunt::{FailureTraits, HuntCoverage, HuntCrashStates, HuntRecord, shapes_tried};
 use perjury_results::{RunFolder, RunOutcome, describe_allowed, failpoints, plural};
 
@@ -196,6 +197,15 @@ impl Tally {
             .iter()
             .filter(|group| group.crash.is_some() || group.is_known);
         groups.map(|group| &*group.kind)
+    }
+
+    /// The kinds of failure that have an image, each with its mildest crash.
+    pub(super) fn confirmed_kinds(&self) -> BTreeMap<String, CrashKind> {
+        // A later group of a kind has a milder crash.
+        let groups = self.groups.iter();
+        groups
+            .filter_map(|group| Some((group.kind.clone(), group.crash?)))
+            .collect()
     }
 
     /// Whether a run is the first with a kind of excused failure, or the first in which that stays open.

@@ -78,9 +78,11 @@ pub fn rotate(fault: &mut Fault, by: u16, nodes: u16) -> bool {
         }
         Fault::Partition {
             shape: Shape::Groups(groups),
+            ..
         } => *groups = groups.iter().map(all).collect(),
         Fault::Partition {
             shape: Shape::Grudge(Grudge(grudge)),
+            ..
         } => {
             *grudge = grudge
                 .iter()
@@ -119,6 +121,7 @@ pub fn aim_at_leader(fault: &mut Fault, leader: Node, nodes: u16) {
         | Fault::Packets { target, .. }
         | Fault::Partition {
             shape: Shape::Alone(target) | Shape::Minority(target) | Shape::OneWay { target, .. },
+            ..
         } => {
             if let Target::Nodes(hit) = target
                 && let Some(aimed) = aimed(hit)
@@ -126,7 +129,7 @@ pub fn aim_at_leader(fault: &mut Fault, leader: Node, nodes: u16) {
                 *target = aimed;
             }
         }
-        Fault::Partition { shape } => {
+        Fault::Partition { shape, .. } => {
             if let Shape::Groups(groups) = shape
                 && let [one, other] = groups.as_slice()
                 && one.len() + other.len() == usize::from(nodes)

@@ -17,6 +17,9 @@ const MIN_TIME_LIMIT_MS: u64 = 3_000;
 /// A shorter gap between two steps is not worth the runs that halving it takes.
 const MIN_GAP_MS: u64 = 2_000;
 
+/// A quiet period that lasts to the end of a plan would leave its repetitions without writes.
+const MAX_QUIET_BETWEEN_ROUNDS_MS: u32 = 500;
+
 const TRIMMED_WAIT_MS: u64 = 5_000;
 
 /// Most stores fail over within one of these times.
@@ -119,6 +122,14 @@ impl Case {
         cases
     }
 
+    /// How a step changes the number of active faults. Slow links do not count, or a plan would have no quiet period to shorten.
+    fn change_of_active(&self, step: &PlanStep) -> i32 {
+        match step.what {
+            StepKind::Heal => -1,
+            StepKind::Inject(_) => i32::from(!self.plan.is_background(step.id)),
+        }
+    }
+
     /// Keeps only these faults. Their durations stay, and each quiet period shrinks to its longest original part.
     pub fn keeping(&self, ids: &[u32]) -> Self {
         let mut steps = Vec::new();
@@ -135,7 +146,7 @@ impl Case {
             previous_ms = step.at_ms;
             if ids.contains(&step.id) {
                 now_ms += std::mem::take(&mut gap_ms);
-                active += if step.what == StepKind::Heal { -1 } else { 1 };
+                active += self.change_of_active(step);
                 steps.push(PlanStep {
                     at_ms: now_ms,
                     ..step.clone()
@@ -150,21 +161,30 @@ impl Case {
         }
     }
 
-    /// The whole plan several times in a row. `None` if it has a fault that is never healed or is permanent.
+    /// The whole plan several times in a row. `None` if it has a fault that is permanent, or never healed and more than slow links.
     pub fn repeated(&self, times: u32) -> Option<Self> {
         let ids = self.fault_ids();
-        if self.plan.steps.len() != 2 * ids.len() || self.plan.faults().any(|(_, fault)| fault.is_permanent())
+        let background = ids.iter().filter(|id| self.plan.is_background(**id)).count();
+        if self.plan.steps.len() + background != 2 * ids.len()
+            || self.plan.faults().any(|(_, fault)| fault.is_permanent())
         {
             return None;
         }
         // A node that is still catching up meets a failpoint in another state.
         let rest_ms = if self.points().is_empty() { 0 } else { MIN_GAP_MS };
         let (last_id, period_ms) = (*ids.iter().max()?, self.plan.steps.last()?.at_ms + rest_ms);
+        let last_ms = period_ms - rest_ms;
         let round = |round: u32| {
-            self.plan.steps.iter().map(move |step| PlanStep {
+            let steps = self.plan.steps.iter();
+            let steps = steps.filter(move |step| round == 0 || !self.plan.is_background(step.id));
+            steps.map(move |step| PlanStep {
                 at_ms: step.at_ms + u64::from(round) * period_ms,
                 id: step.id + round * (last_id + 1),
-                what: step.what.clone(),
+                quiet_ms: match step.at_ms == last_ms && round + 1 < times {
+                    true => step.quiet_ms.min(MAX_QUIET_BETWEEN_ROUNDS_MS),
+                    false => step.quiet_ms,
+                },
+                ..step.clone()
             })
         };
         Some(Case {
@@ -195,10 +215,10 @@ impl Case {
         let repeated = self
             .repeated(cluster.nodes.into())
             .filter(|_| fits && cluster.is_uniform)?;
-        let mut case = repeated.clone();
-        for (index, step) in case.plan.steps.iter_mut().enumerate() {
+        let (mut case, ids_per_round) = (repeated.clone(), self.fault_ids().into_iter().max()? + 1);
+        for step in &mut case.plan.steps {
             if let StepKind::Inject(fault) = &mut step.what
-                && !rotate(fault, (index / self.plan.steps.len()) as u16, cluster.nodes)
+                && !rotate(fault, (step.id / ids_per_round) as u16, cluster.nodes)
             {
                 return None;
             }
@@ -253,7 +273,7 @@ impl Case {
         let cap = |gap_ms: u64, active| gap_ms.min(if active > 0 { cap_ms } else { cap_ms / 2 });
         for step in &mut case.plan.steps {
             now_ms += cap(step.at_ms - previous_ms, active);
-            active += if step.what == StepKind::Heal { -1 } else { 1 };
+            active += self.change_of_active(step);
             previous_ms = std::mem::replace(&mut step.at_ms, now_ms);
         }
         case.time_limit_ms = MIN_TIME_LIMIT_MS.max(now_ms + cap(self.time_limit_ms - previous_ms, active));
@@ -479,6 +499,36 @@ pub(super) mod tests {
             .map(|step| step.at_ms)
             .collect();
         times[1] - times[0]
+    }
+
+    #[test]
+    fn ingredients_survive_the_removal_and_the_repetition_of_faults() {
+        let plan = r#"{"steps": [
+            {"at_ms": 0, "id": 1, "inject": {"kind": "packets", "target": {"nodes": ["n1"]}, "packets": {"delay_ms": 9}}},
+            {"at_ms": 1000, "id": 2, "inject": {"kind": "pause", "target": {"nodes": ["n1"]}}},
+            {"at_ms": 4000, "id": 2, "heal": true},
+            {"at_ms": 5000, "id": 3, "inject": {"kind": "partition", "shape": {"alone": {"nodes": ["n2"]}}, "hold": true}},
+            {"at_ms": 6000, "id": 3, "heal": true, "after": "takeover", "quiet_ms": 9000}]}"#;
+        let case = Case {
+            plan: Plan::parse(plan, 3).unwrap(),
+            time_limit_ms: 6_000,
+            ..generated(1)
+        };
+        let plan = case.keeping(&[1, 3]).repeated(2).unwrap().plan;
+        plan.validate(3).unwrap();
+        let steps = plan
+            .steps
+            .iter()
+            .map(|step| (step.at_ms, step.after.is_some(), step.quiet_ms));
+        let expected = [
+            (0, false, 0),
+            (3_000, false, 0),
+            (4_000, true, 500),
+            (7_000, false, 0),
+            (8_000, true, 9_000),
+        ];
+        assert_eq!(Vec::from_iter(steps), expected);
+        assert_eq!(plan.steps[3].what, case.plan.steps[3].what);
     }
 
     #[test]

@@ -62,7 +62,7 @@ impl<R: Replica> Environment<R> {
         let mut active = ActiveFault::new(fault.clone());
         let mut immediate_effect = Some(FaultEffect::default());
         match fault {
-            ResolvedFault::Cut { links } => {
+            ResolvedFault::Cut { links, .. } => {
                 for link in links {
                     self.world.impair_link(id, link, None);
                 }
@@ -221,7 +221,7 @@ impl<R: Replica> Environment<R> {
         };
         active.healing = true;
         let effect = match active.fault.clone() {
-            ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => {
+            ResolvedFault::Cut { links, .. } | ResolvedFault::Packets { links, .. } => {
                 let mut hit = FaultEffect::default();
                 let mut sum = 0;
                 for link in links {

@@ -250,7 +250,7 @@ fn fit_to_nodes(fault: &mut Fault, nodes: u16) -> bool {
             those.retain(|node| node.0 <= nodes);
             !those.is_empty()
         }
-        Target::Leader { otherwise } => {
+        Target::Leader { otherwise } | Target::Affected { otherwise } => {
             otherwise.0 = otherwise.0.min(nodes);
             true
         }
@@ -265,7 +265,7 @@ fn fit_to_nodes(fault: &mut Fault, nodes: u16) -> bool {
         }
     };
     match fault {
-        Fault::Partition { shape } => match shape {
+        Fault::Partition { shape, .. } => match shape {
             Shape::Groups(groups) => {
                 for group in groups.iter_mut() {
                     group.retain(|node| node.0 <= nodes);

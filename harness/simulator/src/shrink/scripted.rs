@@ -497,11 +497,11 @@ fn plan(setup: &Setup, outcome: &Outcome, offset_ms: u64) -> Plan {
         let fault = resolved(step.id)?;
         Some(PlanStep {
             at_ms: step.at_ms + offset_ms,
-            id: step.id,
             what: match step.what {
                 StepKind::Inject(_) => StepKind::Inject(fault),
                 StepKind::Heal => StepKind::Heal,
             },
+            ..*step
         })
     });
     Plan {

@@ -91,11 +91,7 @@ fn keep_one_long_fault(setup: &mut Setup) {
     setup.plan.steps.truncate(1);
     if let Some(first) = setup.plan.steps.first_mut() {
         first.at_ms = bound_ms / 8;
-        let heal = Planned {
-            at_ms: 3 * bound_ms / 2,
-            id: first.id,
-            what: StepKind::Heal,
-        };
+        let heal = Planned::new(3 * bound_ms / 2, first.id, StepKind::Heal);
         setup.plan.steps.push(heal);
     }
 }

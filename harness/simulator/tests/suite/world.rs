@@ -176,14 +176,14 @@ fn failure_to_recover_is_detected() {
     setup.mutant = Some("mute-after-restart".into());
     setup.options.recovery_limit_ms = 2_000;
     setup.plan = Plan {
-        steps: vec![PlanStep {
-            at_ms: 1_000,
-            id: 1,
-            what: StepKind::Inject(Fault::Kill {
+        steps: vec![PlanStep::new(
+            1_000,
+            1,
+            StepKind::Inject(Fault::Kill {
                 target: Target::Nodes([Node(1)].into()),
                 crash: Crash::Kill,
             }),
-        }],
+        )],
     };
     let outcome = run_toy(&setup);
     let property = outcome.violations.first().map(Violation::property);

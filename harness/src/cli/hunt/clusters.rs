@@ -103,7 +103,10 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     say!(
         "up to {}, {} at a time, seeds from {first_seed}\n{}",
         limits.collect::<Vec<_>>().join(" or "),
-        plural(hunt.initial_jobs().into(), "cluster"),
+        match hunt.fills_machine() {
+            true => "as many clusters as fit".to_owned(),
+            false => plural(hunt.initial_jobs().into(), "cluster"),
+        },
         choices.describe()
     );
     warn_of(&choices.machine_limits);

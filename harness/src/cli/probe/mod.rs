@@ -347,10 +347,10 @@ fn plan(args: &ProbeArgs, nodes: u16) -> Plan {
     } else {
         Shape::Minority(minority)
     };
-    let step = |at_ms, what| PlanStep { at_ms, id: 1, what };
+    let step = |at_ms, what| PlanStep::new(at_ms, 1, what);
     Plan {
         steps: vec![
-            step(phase_ms, StepKind::Inject(Fault::Partition { shape })),
+            step(phase_ms, StepKind::Inject(Fault::partition(shape))),
             step(2 * phase_ms, StepKind::Heal),
         ],
     }

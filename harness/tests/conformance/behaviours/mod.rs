@@ -15,6 +15,7 @@ mod default_load;
 mod evidence;
 mod fresh_keys;
 mod guarantees;
+mod ingredients;
 mod load;
 mod logs;
 mod messaging;
@@ -39,6 +40,7 @@ pub fn trials() -> Vec<Trial> {
         evidence::trials(),
         fresh_keys::trials(),
         guarantees::trials(),
+        ingredients::trials(),
         load::trials(),
         logs::trials(),
         messaging::trials(),

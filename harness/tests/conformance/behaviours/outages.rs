@@ -17,7 +17,7 @@ trials![
 const PAUSE_MS: u64 = 2_000;
 
 /// Whether n2 leads. It does once n1 has served nothing for this long.
-fn has_failed_over(call: &Call<'_>, after_ms: u64) -> bool {
+pub(super) fn has_failed_over(call: &Call<'_>, after_ms: u64) -> bool {
     let (now_ms, mut data) = (now_ms(call), call.node.data());
     let seen_ms = data.get("#seen").and_then(|ms| ms.as_u64()).unwrap_or(now_ms);
     let is_over = data.contains_key("#over") || now_ms > seen_ms.saturating_add(after_ms);

@@ -69,7 +69,7 @@ impl Network {
 
     fn is_cut(&self, link: Link) -> bool {
         let mut faults = self.faults.iter();
-        faults.any(|((_, other), (how, _))| *other == link && *how == LinkFault::Cut)
+        faults.any(|((_, other), (how, _))| *other == link && how.blocks())
     }
 
     /// Counts a chunk against the faults of its link, and returns their delay.

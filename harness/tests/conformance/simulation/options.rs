@@ -45,6 +45,14 @@ fn set(spec: &mut TestSpec, option: &str, value: &str) -> Option<()> {
     match option {
         "--workload" | "-w" => spec.workload = Some(value.to_owned()),
         "--nemesis" | "-n" => value.clone_into(&mut spec.nemesis),
+        "--combine" => {
+            spec.ingredients = value
+                .split(',')
+                .map(|name| name.parse().ok())
+                .collect::<Option<_>>()?
+        }
+        "--election-time" => spec.election_time = Some(time()?),
+        "--watch-time" => spec.load.watch_ms = Some(time()?.as_millis() as u32),
         "--seed" => spec.seed = value.parse().ok()?,
         "--nodes" => spec.nodes = Some(value.parse().ok()?),
         "--concurrency" | "-c" => {

@@ -24,6 +24,8 @@ const LONGEST_DELAY_MEANS: f64 = 20.0;
 pub struct PacketFate {
     /// Whether it is dropped.
     pub dropped: bool,
+    /// Whether it waits for the link to be healed.
+    pub is_held: bool,
     /// Its delay. It keeps its position among the link's packets.
     pub delay: Duration,
     /// An additional delay, during which later packets may pass it.
@@ -51,6 +53,10 @@ pub fn draw_fate(faults: &[ActiveFault], rng: &mut ChaCha8Rng) -> PacketFate {
             LinkFault::Cut => {
                 bump(&counts.dropped);
                 fate.dropped = true;
+            }
+            LinkFault::Hold => {
+                bump(&counts.delayed);
+                fate.is_held = true;
             }
             LinkFault::Packets(packets) => {
                 let percent = |rng: &mut ChaCha8Rng, chance: u8| rng.random_range(0..100) < u32::from(chance);

@@ -66,7 +66,7 @@ pub struct ActiveFault {
 
 /// Counts a blocked transmission for each of these faults that cuts the link.
 pub fn count_stopped(faults: &[ActiveFault]) {
-    for fault in faults.iter().filter(|fault| fault.fault == LinkFault::Cut) {
+    for fault in faults.iter().filter(|fault| fault.fault.blocks()) {
         fault.counts.dropped.fetch_add(1, Ordering::Relaxed);
     }
 }

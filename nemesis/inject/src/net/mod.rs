@@ -60,11 +60,18 @@ impl Address {
 pub enum LinkFault {
     /// All packets are blocked.
     Cut,
+    /// All packets are blocked, and delivered when the link is healed. Proxies do that for a cut too.
+    Hold,
     /// Packets are delayed, dropped, duplicated or reordered.
     Packets(Packets),
 }
 
 impl LinkFault {
+    /// Whether nothing passes.
+    pub fn blocks(self) -> bool {
+        matches!(self, LinkFault::Cut | LinkFault::Hold)
+    }
+
     /// The reason why proxies cannot inject this fault, if any.
     pub fn refusal_by_proxies(self) -> Option<String> {
         let LinkFault::Packets(packets) = self else {

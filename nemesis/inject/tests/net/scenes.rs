@@ -331,6 +331,16 @@ fn packets_are_lost_duplicated_and_cut(stage: &mut Stage) {
         assert!(expected.contains(&answers), "{how:?}: {answers} answers");
         assert!(stage.heal(1, 1, 2) > 0);
     }
+    // The cut in the other direction counts the replies to the held packets.
+    stage
+        .net
+        .impair_link(1, link(1, 2), LinkFault::Hold)
+        .expect("possible");
+    stage.cut(2, 2, 1);
+    assert_eq!((answers(stage), stage.net.hits(2, link(2, 1))), (0, 0));
+    assert_eq!(stage.heal(1, 1, 2), 100);
+    until("the held packets arrive", || stage.net.hits(2, link(2, 1)) >= 100);
+    stage.heal(2, 2, 1);
     assert_eq!(stage.net.leaks(), Vec::<String>::new());
 }
 

@@ -46,6 +46,7 @@ impl Coverage {
         let mut dimensions = vec![
             Dimension::new("workloads", "runs", coverage.workloads.iter()),
             Dimension::new("settings", "runs", coverage.settings.iter()),
+            Dimension::new("ingredients", "runs", coverage.ingredients.iter()),
             Dimension::new("fault kinds", "faults", coverage.faults.iter()),
             Dimension::new("fault pairs", "overlaps", pairs),
             Dimension::new("functions", "faults", points(PointKind::Function)),

@@ -367,6 +367,7 @@ fn faults(sample: &Sample) -> Vec<FaultRecord> {
             ),
             fault: ResolvedFault::Cut {
                 links: links.collect(),
+                hold: false,
             },
             injected_at: Some(round * 5 * SECOND + 2 * SECOND),
             healed_at: Some(round * 5 * SECOND + 4 * SECOND),

@@ -143,7 +143,7 @@ impl ProcessEnvironment {
         };
         let mut result = None;
         match fault {
-            ResolvedFault::Cut { links } => {
+            ResolvedFault::Cut { links, .. } => {
                 result = Some(self.impair_links(id, &links, LinkFault::Cut, "cut"));
             }
             ResolvedFault::Packets { links, packets } => {
@@ -229,7 +229,7 @@ impl ProcessEnvironment {
         }
         let (since, hit) = (active.since, active.hit.clone());
         match active.fault.clone() {
-            ResolvedFault::Cut { links } | ResolvedFault::Packets { links, .. } => {
+            ResolvedFault::Cut { links, .. } | ResolvedFault::Packets { links, .. } => {
                 let hits: Vec<(Link, Hits)> = links
                     .into_iter()
                     .map(|link| (link, self.links.heal(id, link)))

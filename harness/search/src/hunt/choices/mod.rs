@@ -1,5 +1,6 @@
 //! What the runs of a hunt on real clusters are chosen from: workloads, settings, faults and numbers of nodes.
 
+mod ingredients;
 mod power_failures;
 mod recipe;
 mod recordings;
@@ -49,6 +50,7 @@ pub struct Choices {
     settings: BTreeMap<String, Vec<String>>,
     faults: Vec<NamedNemesis>,
     main_faults: Vec<NamedNemesis>,
+    nodes: u16,
     fails_over: bool,
     /// Whether the user left the choice of faults to the hunt.
     pub(super) is_free: bool,
@@ -299,6 +301,7 @@ impl Choices {
             settings,
             faults,
             main_faults,
+            nodes,
             fails_over: system_file.failover != Failover::Never && nodes > 1,
             smaller: Vec::new(),
             unavailable,
@@ -378,6 +381,11 @@ impl Choices {
         HuntCoverage {
             workloads: self.workloads.iter().map(|name| (name.clone(), 0)).collect(),
             settings: settings.collect(),
+            ingredients: self
+                .ingredients()
+                .iter()
+                .map(|one| (one.to_string(), 0))
+                .collect(),
             faults: faults().map(|fault| (fault.name.to_owned(), 0)).collect(),
             overlaps: overlapping().map(partners).collect(),
             ..HuntCoverage::default()

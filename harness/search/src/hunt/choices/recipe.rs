@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use perjury_engine::TestSpec;
-use perjury_nemesis::paced::MIN_PACED_LIMIT_MS;
+use perjury_nemesis::paced::{Ingredient, MIN_PACED_LIMIT_MS};
 use perjury_nemesis::{NamedNemesis, TargetClass, stream};
 use perjury_runner::Failover;
 use perjury_workloads::DECLARED;
@@ -12,6 +12,7 @@ use rand::seq::{IndexedRandom, IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
+use super::super::reactions::Reactions;
 use super::recordings::{CATCH_UP_TIME, RESTARTS};
 use super::{Choices, MAIN_FAULTS, NODES, SATURATED_RATE, Schedule, are_distinct, effect_of, has_failpoint};
 
@@ -29,6 +30,10 @@ const CONTENDED_RATE: f64 = 1_000.0;
 /// Clients have to outwait a service's own retries to see their result.
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The least time between two faults, as a multiple of the time that a restarted node needs to serve. The faults fill half of it.
+const RESTARTS_PER_INTERVAL: u32 = 3;
+const MAX_INTERVAL: Duration = Duration::from_secs(12);
+
 /// An option is a candidate if it has this part of the highest weight.
 const NEAR_BEST: f64 = 0.8;
 
@@ -44,6 +49,11 @@ pub(in crate::hunt) struct Recipe {
     pub workload: Option<String>,
     pub settings: Vec<(String, String)>,
     pub crash_states_s: Option<u64>,
+    #[serde(default)]
+    pub ingredients: Vec<Ingredient>,
+    /// What the hunt had measured by then.
+    #[serde(default)]
+    pub reactions: Reactions,
 }
 
 /// An option for a part of a recipe.
@@ -146,7 +156,11 @@ impl Choices {
         weights: Weights<'_>,
         rng: &mut ChaCha8Rng,
     ) -> Recipe {
-        let faults = self.choose_faults(schedule, weights, rng);
+        let mut faults = self.choose_faults(schedule, weights, rng);
+        let ingredients = match schedule {
+            Schedule::Combined => self.choose_ingredients(&mut faults, rng),
+            _ => Vec::new(),
+        };
         let workloads = match schedule.is_recorded() {
             true => &self.recorded_workloads,
             false => &self.workloads,
@@ -179,6 +193,8 @@ impl Choices {
             workload,
             settings: settings.collect(),
             crash_states_s: None,
+            ingredients,
+            reactions: Reactions::default(),
         }
     }
 
@@ -209,7 +225,8 @@ impl Choices {
                 .filter(|fault| effect_of(fault).is_some_and(|effect| !effect.is_series()))
                 .collect(),
             Schedule::Contended => Vec::new(),
-            Schedule::Plain | Schedule::Overlap => self.main_faults.clone(),
+            Schedule::Combined if !self.may_combine() => Vec::new(),
+            Schedule::Plain | Schedule::Overlap | Schedule::Combined => self.main_faults.clone(),
             // Saturation could look like an outage, and a longer run would have a huge history.
             Schedule::Saturated if self.system_file.max_outage.is_some() || base.time_limit.is_some() => {
                 Vec::new()
@@ -269,6 +286,12 @@ impl Choices {
                 let other = best_of(&self.faults, &chosen).choose(rng).copied();
                 chosen.extend(other.filter(|fault| effect_of(fault).is_none() && rng.random_bool(0.5)));
             }
+            Schedule::Combined => {
+                chosen.extend(first.iter().filter(|_| rng.random_bool(0.6)));
+                if rng.random_bool(0.7) {
+                    add(&mut chosen, &self.combined_faults(), rng);
+                }
+            }
             Schedule::Overlap => (0..2).for_each(|_| add(&mut chosen, &self.faults, rng)),
             Schedule::Restarts => add(&mut chosen, &self.main_faults, rng),
             Schedule::FileCrashes | Schedule::FileErrors => add(&mut chosen, &first, rng),
@@ -307,6 +330,8 @@ impl Choices {
                 names => names.join(","),
             },
             overlap: recipe.schedule.overlaps(),
+            ingredients: recipe.ingredients.clone(),
+            election_time: None,
             crash_states: recipe.crash_states_s.map(Duration::from_secs),
             seed: recipe.seed,
             ..self.base.clone()
@@ -317,7 +342,7 @@ impl Choices {
         }
         match recipe.schedule.is_recorded() {
             true => self.pace_recording(&mut test, rng),
-            false => self.pace(&mut test, recipe.schedule, rng),
+            false => self.pace(&mut test, recipe, rng),
         }
         if recipe
             .workload
@@ -334,8 +359,8 @@ impl Choices {
     }
 
     /// Sets the timing, the targets and the load of a run with live faults.
-    fn pace(&self, test: &mut TestSpec, schedule: Schedule, rng: &mut ChaCha8Rng) {
-        let faults = self.faults_of(test);
+    fn pace(&self, test: &mut TestSpec, recipe: &Recipe, rng: &mut ChaCha8Rng) {
+        let (faults, schedule) = (self.faults_of(test), recipe.schedule);
         let is_main =
             |fault: &NamedNemesis| MAIN_FAULTS.contains(&fault.name) || Some(*fault) == self.instead_of_kill;
         let failover_s = match self.system_file.failover {
@@ -355,9 +380,10 @@ impl Choices {
                 } else {
                     2
                 };
-                test.interval = Some(Duration::from_secs(
-                    [1, 2, 2, 3, 5][rng.random_range(0..intervals)],
-                ));
+                let interval = Duration::from_secs([1, 2, 2, 3, 5][rng.random_range(0..intervals)]);
+                let restart =
+                    Duration::from_millis(recipe.reactions.restart_ms.unwrap_or(0).next_multiple_of(100));
+                test.interval = Some(interval.max((RESTARTS_PER_INTERVAL * restart).min(MAX_INTERVAL)));
                 // Other faults keep their own targets: no system survives a wiped disk on every node.
                 if !faults.is_empty() && faults.iter().all(is_main) && rng.random_bool(0.4) {
                     let classes = [TargetClass::Majority, TargetClass::All, TargetClass::Leader];
@@ -373,6 +399,7 @@ impl Choices {
                 SATURATED_SECONDS
             }
             Schedule::Contended => CONTENDED_SECONDS,
+            Schedule::Combined => self.pace_episodes(test, recipe, rng).as_secs(),
             Schedule::LostCommits => {
                 test.failpoints = vec!["^after".to_owned()];
                 RUN_SECONDS

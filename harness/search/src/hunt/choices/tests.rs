@@ -1,8 +1,12 @@
 //! Tests of the choices, and a sample of them for other tests.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use perjury_engine::{Bundled, Target};
 use perjury_nemesis::TargetClass;
 
+use super::super::reactions::Reactions;
 use super::*;
 
 /// All faults, a custom one, four workloads and a setting.
@@ -40,6 +44,7 @@ pub fn choices_of(text: &str) -> Choices {
         system_file,
         main_faults: faults[..3].to_vec(),
         faults,
+        nodes: 3,
         fails_over: true,
         smaller: Vec::new(),
         unavailable: BTreeMap::new(),
@@ -128,4 +133,63 @@ fn skipping_a_fault_rules_out_the_power_failures_that_include_it() {
             "{skip}"
         );
     }
+}
+
+fn combined(choices: &Choices, reactions: Reactions) -> Vec<TestSpec> {
+    let recipes = (0..200).filter_map(|seed| choices.choose(seed, Schedule::Combined, &|_| 1.0));
+    recipes
+        .filter_map(|recipe| choices.test_of(&Recipe { reactions, ..recipe }))
+        .collect()
+}
+
+#[test]
+fn every_ingredient_is_chosen_with_the_faults_that_it_needs_unless_the_file_rules_it_out() {
+    for (lines, count) in [
+        ("", 7),
+        ("max_outage = '5s'", 4),
+        ("[hunt]\nskip = ['rapid', 'nested']", 5),
+    ] {
+        let choices = choices_of(&format!("[node]\nstart = 'kv'\n{lines}"));
+        let mut chosen = BTreeSet::new();
+        for test in combined(&choices, Reactions::default()) {
+            let parts = test.nemesis.parse::<Nemesis>().unwrap().parts();
+            assert!(
+                !test.ingredients.is_empty()
+                    && test.ingredients.iter().all(|one| one.lacks(&parts, 3).is_none())
+            );
+            chosen.extend(test.ingredients);
+        }
+        assert_eq!(
+            (chosen.len(), &chosen),
+            (count, &choices.ingredients()),
+            "{lines}"
+        );
+    }
+    assert_eq!(
+        combined(&choices_with(|base| base.overlap = true), Reactions::default()),
+        []
+    );
+}
+
+#[test]
+fn faults_follow_the_measured_times() {
+    let (choices, seconds) = (choices(), Duration::from_secs);
+    let reactions = Reactions {
+        election_ms: Some(9_950),
+        restart_ms: Some(2_000),
+    };
+    for test in combined(&choices, reactions) {
+        assert_eq!(
+            (test.election_time, test.time_limit),
+            (Some(seconds(10)), Some(seconds(80)))
+        );
+    }
+    let restarts = choices.choose(1, Schedule::Restarts, &|_| 1.0).unwrap();
+    let test = choices
+        .test_of(&Recipe {
+            reactions,
+            ..restarts
+        })
+        .unwrap();
+    assert_eq!(test.interval, Some(seconds(6)));
 }

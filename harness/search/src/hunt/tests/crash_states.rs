@@ -58,6 +58,11 @@ fn an_image_is_kept_after_a_live_failure_of_its_kind_and_again_for_a_milder_cras
     );
     assert!(record.findings.iter().all(|one| one.folder.is_some()));
     assert_eq!([1, 3].map(|run| tests[run].0.earlier_crashes.kinds.len()), [0, 1]);
+    let (earlier, kinds) = (&tests[3].0.earlier_crashes, &tests[3].0.earlier_crashes.kinds);
+    assert_eq!(
+        [Kill, Tear, LosePages].map(|crash| earlier.has_confirmed(kinds, crash)),
+        [false, true, true]
+    );
 }
 
 #[test]

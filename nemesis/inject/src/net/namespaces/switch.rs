@@ -16,6 +16,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::localhost::Localhost;
 use super::node_at;
+use crate::net::LinkFault;
 use crate::net::fate::draw_fate;
 use crate::net::faults::Links;
 
@@ -27,6 +28,12 @@ const PACKETS_PER_TURN: usize = 64;
 
 /// No packet is longer.
 const MAX_PACKET_BYTES: usize = 1 << 16;
+
+/// The buffer of a link that holds packets. When it is full, it drops new ones, as a router does.
+const MAX_QUEUED_BYTES: usize = 4 << 20;
+
+/// How often such a link is checked for its heal.
+const QUEUE_POLL: Duration = Duration::from_millis(2);
 
 /// State that the control node and the thread share.
 #[derive(Debug)]
@@ -45,11 +52,13 @@ struct DelayedPacket {
     packet: Vec<u8>,
 }
 
-/// The per-link state for choosing the fates of packets.
-struct LinkDraws {
+struct LinkState {
     rng: ChaCha8Rng,
     /// The earliest delivery time for a packet that is not reordered.
     not_before: Instant,
+    /// The packets that wait for a heal.
+    queue: Vec<Vec<u8>>,
+    queued_bytes: usize,
 }
 
 pub(super) struct Switch {
@@ -58,7 +67,7 @@ pub(super) struct Switch {
     /// The TUN devices, indexed by node number; 0 is the clients'.
     wires: Vec<File>,
     localhost: Option<Localhost>,
-    ways: BTreeMap<Link, LinkDraws>,
+    ways: BTreeMap<Link, LinkState>,
     held: BinaryHeap<Reverse<DelayedPacket>>,
     serial: u64,
 }
@@ -76,9 +85,11 @@ impl Switch {
             poll.registry()
                 .register(&mut SourceFd(&fd), Token(number), Interest::READABLE)?;
         }
-        let way = |link: &Link| LinkDraws {
+        let way = |link: &Link| LinkState {
             rng: perjury_nemesis::stream(seed, &format!("network/{}-{}", link.from, link.to)),
             not_before: Instant::now(),
+            queue: Vec::new(),
+            queued_bytes: 0,
         };
         Ok(Switch {
             ways: shared.links.all().map(|(link, _)| (*link, way(link))).collect(),
@@ -101,7 +112,9 @@ impl Switch {
                 Some(Duration::ZERO)
             } else {
                 let next = self.held.peek();
-                next.map(|Reverse(held)| held.due.saturating_duration_since(Instant::now()))
+                let due = next.map(|Reverse(held)| held.due.saturating_duration_since(Instant::now()));
+                let has_queue = self.ways.values().any(|way| !way.queue.is_empty());
+                due.into_iter().chain(has_queue.then_some(QUEUE_POLL)).min()
             };
             if let Err(error) = self.poll.poll(&mut events, wait)
                 && error.kind() != io::ErrorKind::Interrupted
@@ -114,6 +127,7 @@ impl Switch {
                     *more = true;
                 }
             }
+            self.release_queues();
             self.release();
             for (from, more) in more.iter_mut().enumerate().filter(|(_, more)| **more) {
                 for _ in 0..PACKETS_PER_TURN {
@@ -124,6 +138,21 @@ impl Switch {
                     self.forward_packet(from, &packet[..length]);
                 }
             }
+        }
+    }
+
+    /// Sends on the packets of the links that no longer hold them. Any other fault of the link still applies.
+    fn release_queues(&mut self) {
+        let mut released = Vec::new();
+        for (link, way) in self.ways.iter_mut().filter(|(_, way)| !way.queue.is_empty()) {
+            let faults = self.shared.links.active_on(link.from, link.to);
+            if faults.iter().all(|one| one.fault != LinkFault::Hold) {
+                way.queued_bytes = 0;
+                released.extend(way.queue.drain(..).map(|packet| (*link, packet)));
+            }
+        }
+        for (link, packet) in released {
+            self.send(link, &packet);
         }
     }
 
@@ -156,11 +185,12 @@ impl Switch {
         let Some(to) = to.filter(|to| usize::from(to.0) < self.wires.len()) else {
             return;
         };
-        let link = Link {
-            from: Node(from as u16),
-            to,
-        };
-        let to = usize::from(to.0);
+        let from = Node(from as u16);
+        self.send(Link { from, to }, packet);
+    }
+
+    fn send(&mut self, link: Link, packet: &[u8]) {
+        let to = usize::from(link.to.0);
         let faults = self.shared.links.active_on(link.from, link.to);
         let Some(way) = self.ways.get_mut(&link) else {
             // Faults do not affect client traffic.
@@ -172,6 +202,13 @@ impl Switch {
         }
         let fate = draw_fate(&faults, &mut way.rng);
         if fate.dropped {
+            return;
+        }
+        if fate.is_held {
+            if way.queued_bytes + packet.len() <= MAX_QUEUED_BYTES {
+                way.queued_bytes += packet.len();
+                way.queue.push(packet.to_vec());
+            }
             return;
         }
         let mut due = (now + fate.delay).max(way.not_before);

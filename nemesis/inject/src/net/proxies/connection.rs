@@ -11,7 +11,6 @@ use perjury_nemesis::Node;
 use rand_chacha::ChaCha8Rng;
 
 use super::owner::Caller;
-use crate::net::LinkFault;
 use crate::net::fate::draw_fate;
 use crate::net::faults::{ActiveFault, count_stopped};
 
@@ -45,7 +44,7 @@ pub(super) struct Connection {
 pub(super) type Ways<'a> = [&'a [ActiveFault]; 2];
 
 fn is_cut(faults: &[ActiveFault]) -> bool {
-    faults.iter().any(|fault| fault.fault == LinkFault::Cut)
+    faults.iter().any(|fault| fault.fault.blocks())
 }
 
 impl Connection {

@@ -17,7 +17,6 @@ use rustix::net::Shutdown;
 
 use super::connection::Connection;
 use super::owner::{Caller, Callers, Roots};
-use crate::net::LinkFault;
 use crate::net::faults::{ActiveFault, Links};
 
 /// The token of the control node's waker. Listeners and callers' sockets have even tokens, and the node's end of a
@@ -51,10 +50,7 @@ impl ProxyState {
             Caller::Gone => {
                 let to = self.links.all().filter(|(link, _)| link.to == node);
                 let cut = to.flat_map(|(_, faults)| faults.active());
-                [
-                    cut.filter(|fault| fault.fault == LinkFault::Cut).collect(),
-                    Vec::new(),
-                ]
+                [cut.filter(|fault| fault.fault.blocks()).collect(), Vec::new()]
             }
         }
     }
