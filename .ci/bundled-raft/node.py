@@ -1,10 +1,13 @@
 """Runs a node of the bundled Raft on fixed ports, so that a system file can start it and holds can reach it.
 
 Usage: node.py PERJURY DATA INDEX HTTP_ADDRESS PEER_ADDRESS PEER_ADDRESSES_OF_ALL_NODES...
+
+The variable MUTANT names a mutant, and SETTINGS has words such as `prevote=off`.
 """
 
 import asyncio
 import json
+import os
 import sys
 import time
 from contextlib import suppress
@@ -30,10 +33,11 @@ async def forward(address: str, port: int) -> None:
 async def main() -> int:
     perjury, data, index, http, peer, *peers = sys.argv[1:]
     nodes = list(range(1, len(peers) + 1))
+    settings = dict(word.split("=") for word in os.environ["SETTINGS"].split())
     config = {
         "system": "raft",
         "me": int(index),
-        "cluster": {"nodes": nodes, "members": nodes, "settings": {}},
+        "cluster": {"nodes": nodes, "members": nodes, "settings": settings, "mutant": os.environ["MUTANT"] or None},
         "seed": 1,
         "incarnation": time.monotonic_ns(),
         "data": data,
