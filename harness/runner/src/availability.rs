@@ -13,6 +13,7 @@ use perjury_workloads::Updates;
 use crate::checkpoint::begins_fault;
 use crate::finished::FinishedTest;
 use crate::options::{Failover, MS};
+use crate::quiet::Restart;
 use crate::step::{DRIVER_TIMEOUT, FaultRecord, Phase};
 
 /// An outage is proven only if its attempts follow each other at least this closely.
@@ -87,7 +88,10 @@ impl FinishedTest {
         let restarts = faults.iter().filter(|(_, record)| {
             record.fault.properties().stops_node && !record.fault.properties().pauses_node
         });
-        let restarts = Vec::from_iter(restarts.map(|(period, _)| period.end));
+        let restarts = Vec::from_iter(restarts.map(|(period, record)| Restart {
+            down: period.clone(),
+            nodes: record.fault.nodes().cloned().unwrap_or_default(),
+        }));
         let limit_ms = self.cluster.max_outage_ms;
         let is_expected = self.cluster.failover != Failover::Unknown && self.test.nodes > 1;
         let may_suggest_limit = limit_ms.is_none() && self.cluster.takes_max_outage && !is_expected;

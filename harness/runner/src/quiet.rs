@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use perjury_checker::{Function, Operation, Outcome};
+use perjury_nemesis::Node;
 use perjury_verdict::{Circumstance, Incident, QuietOperations};
 use perjury_workloads::{Gap, GapKind, Updates};
 
@@ -18,6 +19,27 @@ const INTERVAL_NS: u64 = 1_000 * MS;
 
 /// A kind of operation has stopped working after this many failures in a row, if as many other writes succeeded meanwhile.
 const MIN_STREAK: usize = 10;
+
+/// A fault after which these nodes were started again. They may serve before its end is reported.
+pub(crate) struct Restart {
+    pub down: Range<u64>,
+    pub nodes: BTreeSet<Node>,
+}
+
+impl Restart {
+    /// Whether an operation got its response before the restart.
+    fn follows(&self, operation: &Operation) -> bool {
+        let node = operation
+            .completion
+            .node
+            .as_ref()
+            .and_then(|name| name.parse().ok());
+        match node.is_some_and(|node| self.nodes.contains(&node)) {
+            true => operation.invoked.time < self.down.start,
+            false => ended(operation) < self.down.end,
+        }
+    }
+}
 
 fn ended(operation: &Operation) -> u64 {
     operation.completion.at.unwrap_or(operation.invoked).time
@@ -83,7 +105,7 @@ fn find_stop<'h>(
 /// another time.
 fn stopped_at(
     operations: &[Operation],
-    restart_ns: u64,
+    restart: &Restart,
     failed: &Operation,
     is_own: impl Fn(&Operation) -> bool,
 ) -> bool {
@@ -91,13 +113,13 @@ fn stopped_at(
         return false;
     };
     let mut later = operations[last..].iter().filter(|one| is_own(one));
-    operations[last].invoked.time < restart_ns
-        && !later.any(|one| ended(one) < restart_ns && one.completion.error == failed.completion.error)
+    operations[last].invoked.time < restart.down.end
+        && !later.any(|one| restart.follows(one) && one.completion.error == failed.completion.error)
 }
 
 impl FinishedTest {
-    /// `faults` are the times at which faults were active, and `restarts` those at which a node was started again.
-    pub(crate) fn count_quiet_operations(&mut self, faults: &[Range<u64>], restarts: &[u64]) {
+    /// `faults` are the times at which faults were active.
+    pub(crate) fn count_quiet_operations(&mut self, faults: &[Range<u64>], restarts: &[Restart]) {
         let Some((from, until)) = self.began(Phase::Main).zip(self.began(Phase::Heal)) else {
             return;
         };
@@ -142,7 +164,7 @@ impl FinishedTest {
             let text = format!("the last writes of fresh keys failed with {}", error(last));
             if restarts
                 .iter()
-                .any(|at_ns| stopped_at(operations, *at_ns, last, creates))
+                .any(|restart| stopped_at(operations, restart, last, creates))
             {
                 let message = format!(
                     "the store has accepted no new key since a restart, although it did before: {text}"

@@ -104,7 +104,11 @@ fn new_keys_that_stop_at_a_restart_are_no_full_store() {
         .kill(1000, &["n1"])
     };
     store(|_, keys| keys > 180).gets(0, &["allowed-rejection"]);
-    store(|is_restarted, _| is_restarted).gets(2, &["lasting-errors"]);
+    // Clients may reach a node that starts slowly before its restart is reported.
+    for start_ms in [0, 310, 420] {
+        let store = store(|is_restarted, _| is_restarted).with_start(move |_| sleep(start_ms));
+        store.options("-t 5s").gets(2, &["lasting-errors"]);
+    }
 }
 
 /// The driver has the data, so the node does nothing.
