@@ -239,7 +239,7 @@ impl Pacing {
         };
         // Waiting would prolong an active fault.
         let may_wait = !plan.faults.has_active() && wait.current_ms < watch.wait_limit_ms(Until::Recovery);
-        let is_unsettled = !plan.faults.is_quiet() || watch.is_inferring_leader();
+        let is_unsettled = !plan.faults.is_settled() || watch.is_inferring_leader();
         if !(may_wait && is_unsettled && plan.faults.next_targets_leader()) {
             return false;
         }

@@ -10,7 +10,7 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::ingredient::{impairs, stops};
-use super::{Builder, Ingredient, Pace, PacedPlan, Until, isolates};
+use super::{Builder, Ingredient, Pace, PacedPlan, QUIET_MS, Until, isolates};
 use crate::error::NemesisError;
 use crate::faults::catalogue::FaultSort;
 use crate::faults::enums::{Fault, kinds};
@@ -79,10 +79,12 @@ impl Episodes<'_> {
     }
 
     fn add_all(&mut self) {
+        // The runner learns from the healthy cluster which requests its followers serve.
+        self.builder.now_ms += QUIET_MS;
+        self.builder.add_wait(Until::Service);
         if self.has(Ingredient::SlowLinks) {
             self.add_slow_links();
         }
-        self.builder.add_wait(Until::Service);
         self.add_opening();
         let mut kinds = Vec::from_iter(EPISODES.into_iter().filter(|one| self.has(*one)));
         kinds.extend(kinds.is_empty().then_some(Ingredient::Rapid));
@@ -392,6 +394,7 @@ mod tests {
                 Plan::parse(&serde_json::to_string(&plan).unwrap(), nodes).as_ref(),
                 Ok(&plan)
             );
+            assert!(plan.steps[0].at_ms >= QUIET_MS);
             let background = plan.faults().filter(|(id, _)| plan.is_background(*id)).count();
             assert_eq!(background, usize::from(has(Ingredient::SlowLinks)));
             assert_eq!(plan.steps.len(), 2 * plan.faults().count() - background);

@@ -26,7 +26,7 @@ pub enum Ingredient {
     Takeover,
     /// A node misses thousands of writes.
     Backlog,
-    /// All links are slow for the whole run.
+    /// All links are slow during all other faults.
     SlowLinks,
     /// Partitions deliver their packets when they are healed.
     HeldPackets,

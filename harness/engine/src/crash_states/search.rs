@@ -70,6 +70,7 @@ pub(crate) fn search(
         finding: None,
         unconfirmed: None,
         has_new_failure: false,
+        has_only_repetition: false,
     };
     search.restarter.ledger.add_run(&ran.finished, verdict);
     search.run(Recorded {
@@ -97,6 +98,8 @@ struct Search<'a> {
     unconfirmed: Option<(Finding, bool)>,
     /// Whether the finding has a kind that earlier runs did not have.
     has_new_failure: bool,
+    /// Whether an earlier run has confirmed it instead, so that one after a milder crash replaces it.
+    has_only_repetition: bool,
 }
 
 /// The starts of single nodes, which show sooner than a whole cluster that a node cannot start.
@@ -302,14 +305,13 @@ impl Search<'_> {
     ) -> Result<()> {
         let new_kinds = &attempt.kinds() - &self.restarter.record.earlier_crashes.kinds;
         let (is_new, problem, began) = (!new_kinds.is_empty(), attempt.problem(), Instant::now());
-        if !is_new && self.finding.is_some() {
+        let earlier = &self.restarter.record.earlier_crashes;
+        let is_repetition =
+            !is_new && earlier.has_confirmed(&attempt.kinds(), explain::stored_kind(state.kind));
+        if !is_new && self.finding.is_some() && (is_repetition || !self.has_only_repetition) {
             return Ok(());
         }
-        let (earlier, crash) = (
-            &self.restarter.record.earlier_crashes,
-            explain::stored_kind(state.kind),
-        );
-        if !is_new && earlier.has_confirmed(&attempt.kinds(), crash) {
+        if is_repetition {
             // The hunt only counts such a run.
             self.finding = Some(Finding::new(
                 &self.restarter,
@@ -317,6 +319,7 @@ impl Search<'_> {
                 Failing::new(state, attempt),
                 first_crash,
             ));
+            self.has_only_repetition = true;
             return Ok(());
         }
         self.note(format_args!(
@@ -337,7 +340,7 @@ impl Search<'_> {
             }
             None => {
                 self.finding = Some(Finding::new(&self.restarter, run, failing, first_crash));
-                self.has_new_failure = is_new;
+                (self.has_new_failure, self.has_only_repetition) = (is_new, false);
             }
         }
         self.in_confirmation += began.elapsed();

@@ -134,8 +134,8 @@ impl FaultSchedule {
     /// Whether a fault still awaits its heal step.
     pub(crate) fn has_active(&self) -> bool {
         self.progress
-            .values()
-            .any(|entry| entry.state == FaultState::Active)
+            .iter()
+            .any(|(id, entry)| entry.state == FaultState::Active && !self.plan.is_background(*id))
     }
 
     /// The fault with this id, once it was due.

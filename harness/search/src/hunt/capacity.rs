@@ -15,6 +15,9 @@ const MAX_JOBS: f64 = 64.0;
 /// The weight of a new sample in the averages.
 const SMOOTHING: f64 = 0.2;
 
+/// A peak in memory or disk counts half after about two minutes. Another program may have caused it.
+const PEAK_DECAY: f64 = 0.995;
+
 /// New clusters show their cost after this many samples.
 const SETTLING_SAMPLES: u32 = 2;
 
@@ -41,6 +44,7 @@ impl Capacity {
     pub fn fixed(jobs: u16) -> Self {
         Capacity {
             is_fixed: true,
+            ceiling: jobs,
             ..Self::starting_at(jobs)
         }
     }
@@ -78,10 +82,11 @@ impl Capacity {
         }
         let (cores, clusters) = self.average.expect("it was just set");
         let available = cores.used + cores.free;
-        let by_cores = (CORE_SHARE * available * clusters / cores.used).min(MAX_JOBS_PER_CORE * available);
+        let by_cores =
+            (CORE_SHARE * available * clusters / cores.used).min((MAX_JOBS_PER_CORE * available).round());
         let mut fitting = by_cores.floor().max(self.initial.into());
         for (most, space) in self.space_per_cluster.iter_mut().zip(usage.space) {
-            *most = most.max(space.used / running);
+            *most = (PEAK_DECAY * *most).max(space.used / running);
             // Without any use, the quotient is infinite or NaN, and has no effect.
             fitting = fitting.min(SPACE_SHARE * (space.used + space.free) / *most);
         }
@@ -100,15 +105,17 @@ impl Capacity {
         self.measured = jobs;
     }
 
-    /// Learns from a run. Returns whether the number of clusters was reduced.
-    pub fn on_finished(&mut self, was_overloaded: bool) -> bool {
+    /// Learns from a run that was one of up to `most_jobs`. Returns whether the number of clusters was reduced.
+    pub fn on_finished(&mut self, was_overloaded: bool, most_jobs: u16) -> bool {
         self.calm_runs = if was_overloaded { 0 } else { self.calm_runs + 1 };
         if self.calm_runs >= CALM_RUNS {
             (self.ceiling, self.calm_runs) = (self.ceiling.saturating_add(1), 0);
         }
-        let backs_off = was_overloaded && !self.is_fixed && self.jobs() > 1;
+        // One spike overloads all runs in progress, and counts once.
+        let reduced = (most_jobs * 2 / 3).max(1);
+        let backs_off = was_overloaded && !self.is_fixed && reduced < self.jobs();
         if backs_off {
-            self.ceiling = self.jobs() * 2 / 3;
+            self.ceiling = reduced;
         }
         backs_off
     }
@@ -170,16 +177,16 @@ mod tests {
     fn an_overloaded_run_reduces_the_number_until_later_ones_are_calm() {
         let mut capacity = Capacity::starting_at(2);
         run_for(&mut capacity, 20, 2.0, (0.25, 0.1), 0.0);
-        assert!(capacity.on_finished(true));
+        assert!(capacity.on_finished(true, 7) && !capacity.on_finished(true, 7));
         assert_eq!(run_for(&mut capacity, 20, 2.0, (0.25, 0.1), 0.0), 4);
-        (0..CALM_RUNS).for_each(|_| assert!(!capacity.on_finished(false)));
+        (0..CALM_RUNS).for_each(|_| assert!(!capacity.on_finished(false, 4)));
         assert_eq!(capacity.jobs(), 5);
     }
 
     #[test]
     fn a_given_number_never_changes() {
-        let mut capacity = Capacity::fixed(3);
-        assert!(!capacity.on_finished(true));
-        assert_eq!(run_for(&mut capacity, 20, 16.0, (0.1, 0.1), 0.0), 3);
+        let mut capacity = Capacity::fixed(100);
+        assert!(!capacity.on_finished(true, 100));
+        assert_eq!(run_for(&mut capacity, 20, 16.0, (0.1, 0.1), 0.0), 100);
     }
 }

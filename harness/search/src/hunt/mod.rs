@@ -85,6 +85,8 @@ pub struct RunningTest {
     pub spec: TestSpec,
     /// When it was launched.
     pub began: Instant,
+    /// The most tests that have been in progress since, including this one.
+    most_jobs: u16,
 }
 
 /// What a hunt begins with.
@@ -303,7 +305,12 @@ impl Hunt<'_> {
                     running.push(RunningTest {
                         spec: spec.clone(),
                         began: Instant::now(),
+                        most_jobs: 0,
                     });
+                    let jobs = running.len() as u16;
+                    running
+                        .iter_mut()
+                        .for_each(|test| test.most_jobs = test.most_jobs.max(jobs));
                     let sender = sender.clone();
                     scope.spawn(move || {
                         let began = Instant::now();
@@ -325,7 +332,8 @@ impl Hunt<'_> {
                 let Ok(mut run) = finished.recv_timeout(Duration::from_secs(1)) else {
                     continue;
                 };
-                running.retain(|other| other.spec.seed != run.spec.seed);
+                let ended = running.extract_if(.., |test| test.spec.seed == run.spec.seed);
+                let most_jobs = ended.map(|test| test.most_jobs).max().unwrap_or(1);
                 if run.is_repeat {
                     repeats.pop_front();
                 }
@@ -350,7 +358,7 @@ impl Hunt<'_> {
                     && run.result.as_ref().is_ok_and(|one| {
                         one.scratch.run.test.overload.is_some() && one.counted.class != RunClass::Valid
                     });
-                if capacity.on_finished(was_overloaded) {
+                if capacity.on_finished(was_overloaded, most_jobs) {
                     listener(Event::Note(format!(
                         "the machine was overloaded: continuing with {} at a time",
                         plural(capacity.jobs().into(), "cluster")

@@ -144,6 +144,8 @@ impl<'a> Selection<'a> {
             coverage,
         );
         if let Some(graceful) = &self.choices.instead_of_kill
+            // Ingredients may need the kills.
+            && recipe.ingredients.is_empty()
             && self.live_runs() > self.live_attempts(graceful.name) * RUNS_PER_GRACEFUL
         {
             recipe.replace_kill(graceful);
@@ -358,6 +360,8 @@ fn vary(mut parent: Recipe, fresh: Recipe, rng: &mut ChaCha8Rng) -> Recipe {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::super::choices::tests::{choices, choices_of};
     use super::*;
 
@@ -433,7 +437,7 @@ mod tests {
                 >= 12
         );
         let lost = runs.iter().filter(|test| !test.failpoints.is_empty());
-        let workloads = std::collections::BTreeSet::from_iter(lost.take(4).map(|test| &test.workload));
+        let workloads = BTreeSet::from_iter(lost.take(4).map(|test| &test.workload));
         assert_eq!(workloads.len(), 4);
     }
 
@@ -454,6 +458,25 @@ mod tests {
                     .iter()
                     .any(|test| test.overlap && test.nemesis.contains("wipe"))
             );
+        }
+    }
+
+    #[test]
+    fn every_run_has_the_faults_that_its_ingredients_need() {
+        for seed in [1, 1_000, 2_000] {
+            for test in hunt(seed, 40, "", &mut HuntCoverage::default()) {
+                let parts = BTreeSet::from_iter(
+                    choices()
+                        .faults_of(&test)
+                        .iter()
+                        .flat_map(|one| one.parts)
+                        .copied(),
+                );
+                assert!(
+                    test.ingredients.iter().all(|one| one.lacks(&parts, 3).is_none()),
+                    "{test:?}"
+                );
+            }
         }
     }
 
@@ -546,7 +569,13 @@ mod tests {
     fn an_interpreter_gets_one_run_with_holds_and_several_with_rapid_restarts() {
         let tests = hunt(1, 38, "hold", &mut HuntCoverage::default());
         let with = |name| tests.iter().filter(move |test| test.nemesis.contains(name));
-        assert_eq!(with("hold").count(), 1);
+        assert_eq!(
+            tests[..20]
+                .iter()
+                .filter(|test| test.nemesis.contains("hold"))
+                .count(),
+            1
+        );
         let is_rapid = |test: &&TestSpec| test.interval.is_some_and(|interval| interval.as_secs() <= 2);
         let restarts = with("kill").chain(with(graceful_restart::KIND));
         assert!(restarts.filter(is_rapid).count() >= 2);

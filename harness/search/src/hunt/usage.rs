@@ -1,6 +1,7 @@
 //! Measures what a hunt's processes use of the machine, and what is left. It needs Linux's `/proc`.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use nix::sys::statvfs::statvfs;
@@ -9,10 +10,10 @@ use perjury_inject::host::processes::list_descendants;
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(1);
 
-/// The memory limit of a container, with version 2 and version 1 of cgroups.
-const MEMORY_LIMITS: [&str; 2] = [
-    "/sys/fs/cgroup/memory.max",
-    "/sys/fs/cgroup/memory/memory.limit_in_bytes",
+/// Where versions 2 and 1 of cgroups are mounted, and their files with a memory limit.
+const MEMORY_LIMITS: [(&str, &str); 2] = [
+    ("/sys/fs/cgroup", "memory.max"),
+    ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
 ];
 
 /// How much of a resource the hunt uses, and how much more it could have.
@@ -125,14 +126,23 @@ fn free_memory(resident_bytes: f64) -> Option<f64> {
         .next()?
         .parse()
         .ok()?;
-    let limits = MEMORY_LIMITS
-        .iter()
-        .filter_map(|path| fs::read_to_string(path).ok()?.trim().parse::<f64>().ok());
+    let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let limits =
+        limit_files(&cgroups).filter_map(|path| fs::read_to_string(path).ok()?.trim().parse::<f64>().ok());
     Some(
         limits
             .map(|limit| (limit - resident_bytes).max(0.0))
             .fold(1024.0 * kilobytes, f64::min),
     )
+}
+
+/// The limits of a process's cgroups and of all above them. In a container, only the top one may exist.
+fn limit_files(cgroups: &str) -> impl Iterator<Item = PathBuf> {
+    let own = cgroups
+        .lines()
+        .filter_map(|line| line.splitn(3, ':').nth(2)?.strip_prefix('/'));
+    let all = own.flat_map(|path| Path::new(path).ancestors());
+    all.flat_map(|cgroup| MEMORY_LIMITS.map(|(mount, file)| Path::new(mount).join(cgroup).join(file)))
 }
 
 fn free_disk() -> Option<f64> {
@@ -148,6 +158,17 @@ mod tests {
     fn a_process_counts_with_its_ended_children_whatever_its_name() {
         let stat = "7 (a) 1 b) S 1 7 7 0 -1 4194560 90 0 0 0 11 20 300 4000 20 0 1 0 55 8000000 512 18446744073709551615";
         assert_eq!(parse_stat(stat), Some((4331.0, 512.0)));
+    }
+
+    #[test]
+    fn the_limits_of_enclosing_cgroups_apply() {
+        let files = Vec::from_iter(limit_files("0::/ci.slice/job:1.scope\n"));
+        for cgroup in ["", "ci.slice/", "ci.slice/job:1.scope/"] {
+            assert!(
+                files.contains(&format!("/sys/fs/cgroup/{cgroup}memory.max").into()),
+                "{files:?}"
+            );
+        }
     }
 
     #[test]

@@ -202,7 +202,12 @@ impl Case {
             .filter(|_| cluster.has_leader && cluster.is_uniform)
             .find_map(|node| {
                 let mut case = self.clone();
-                if let StepKind::Inject(fault) = &mut case.plan.steps.first_mut()?.what {
+                let first = case
+                    .plan
+                    .steps
+                    .iter_mut()
+                    .find(|step| !self.plan.is_background(step.id))?;
+                if let StepKind::Inject(fault) = &mut first.what {
                     aim_at_leader(fault, Node(node), cluster.nodes);
                 }
                 (case != *self).then_some(case)

@@ -46,7 +46,7 @@ fn a_correct_store_passes_with_ingredients() {
 }
 
 fn a_pause_ends_at_the_first_write_of_the_successor() {
-    for election_ms in [2_000, 6_000] {
+    for election_ms in [2_000, 3_200] {
         let store = Scripted::new(
             move |call| match (&*call.node.name, has_failed_over(call, election_ms)) {
                 ("n1", false) | ("n2", true) => call.execute(),
@@ -140,17 +140,20 @@ fn a_restarted_node_is_read_before_a_write_repairs_it() {
 
 fn the_stored_plan_repeats_the_ingredients() {
     for (store, ingredient) in [
-        (loses_snapshots as fn() -> Scripted, "backlog"),
-        (repairs_on_write, "quiet-recovery"),
+        (
+            loses_snapshots as fn() -> Scripted,
+            "backlog -t 4s --election-time 300ms",
+        ),
+        (repairs_on_write, "quiet-recovery -t 8s --election-time 700ms"),
     ] {
         let found = store()
-            .options(&format!("-t 6s -n kill --target one --combine {ingredient}"))
+            .options(&format!("-n kill --target one --combine {ingredient}"))
             .gets(1, &[]);
         let replay = Scripted {
             plan: steps(&found),
             ..store()
         };
-        replay.options("-t 6s --seed 2").gets(1, &[]);
+        replay.options("-t 8s --seed 2").gets(1, &[]);
     }
 }
 

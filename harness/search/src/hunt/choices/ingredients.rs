@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use perjury_engine::TestSpec;
 use perjury_engine::timing::ELECTION_TIMES;
+use perjury_nemesis::faults::{lagging_follower, upgrade};
 use perjury_nemesis::paced::{DEFAULT_ELECTION_MS, Ingredient, MIN_PACED_LIMIT_MS};
 use perjury_nemesis::{FaultSort, NamedNemesis, kinds};
 use perjury_runner::Failover;
@@ -39,6 +40,7 @@ impl Choices {
         self.nodes > 1
             && (has_links || file.reports_leader())
             && !file.has_stores()
+            && !self.faults.contains(&lagging_follower::NEMESIS)
             // Only a long time without a fault shows what it must not lose.
             && file.losses.max.is_none()
             && (base.interval, &base.plan, base.overlap, base.crash_states) == (None, &None, false, None)
@@ -49,9 +51,11 @@ impl Choices {
     /// The ingredients that any of its runs can have.
     pub(super) fn ingredients(&self) -> BTreeSet<Ingredient> {
         let sizes = self.sizes().filter(|size| size.may_combine());
-        sizes
-            .flat_map(|size| size.ingredients_for(&size.combined_faults()))
-            .collect()
+        let of_size = |size: &Choices| {
+            let with_main = |fault| size.ingredients_for(&[&size.main_faults[..], &[fault]].concat());
+            Vec::from_iter(size.combined_faults().into_iter().flat_map(with_main))
+        };
+        sizes.flat_map(of_size).collect()
     }
 
     /// Failpoints have runs of their own.
@@ -64,11 +68,16 @@ impl Choices {
     }
 
     fn ingredients_for(&self, faults: &[NamedNemesis]) -> Vec<Ingredient> {
-        let (file, parts) = (
-            &self.system_file,
-            BTreeSet::from_iter(faults.iter().flat_map(|fault| fault.parts).copied()),
-        );
+        let file = &self.system_file;
+        let mut parts = BTreeSet::from_iter(faults.iter().flat_map(|fault| fault.parts).copied());
+        // An upgrade comes between the episodes.
+        parts.remove(&upgrade::SORT);
+        let mut undone = file.faults.iter().filter(|own| !own.undo.is_empty());
+        let heals_when_calm = parts.contains(&FaultSort::Membership)
+            || undone.any(|own| faults.iter().any(|fault| *own.name == *fault.name));
         let is_harmless = |ingredient| match ingredient {
+            // Such a heal may wait until no other fault is active.
+            Ingredient::SlowLinks if heals_when_calm => false,
             // These delay or withhold writes, which could look like an outage.
             Ingredient::Backlog | Ingredient::SlowLinks | Ingredient::QuietRecovery => {
                 file.max_outage.is_none()
@@ -92,17 +101,16 @@ impl Choices {
         rng: &mut ChaCha8Rng,
     ) -> Vec<Ingredient> {
         let delays = |fault: &NamedNemesis| fault.parts.contains(&FaultSort::PacketsDelay);
+        if self.ingredients_for(faults).is_empty() {
+            faults.clone_from(&self.main_faults);
+        }
         let delay = self
             .faults
             .iter()
             .copied()
             .find(delays)
             .filter(|_| !faults.iter().any(delays));
-        let mut possible = self.ingredients_for(&[&faults[..], delay.as_slice()].concat());
-        if possible.is_empty() {
-            faults.clone_from(&self.main_faults);
-            possible = self.ingredients_for(faults);
-        }
+        let possible = self.ingredients_for(&[&faults[..], delay.as_slice()].concat());
         let mut chosen = Vec::from_iter(
             possible
                 .iter()

@@ -193,3 +193,13 @@ fn faults_follow_the_measured_times() {
         .unwrap();
     assert_eq!(test.interval, Some(seconds(6)));
 }
+
+#[test]
+fn faults_that_have_their_own_timing_get_no_ingredients() {
+    for name in ["upgrade", "lagging-follower"] {
+        let mut choices = choices_of("[node]\nstart = 'kv'\nleader = 'true'");
+        choices.faults = name.parse::<Nemesis>().unwrap().entries().to_vec();
+        choices.main_faults = choices.faults.clone();
+        assert_eq!(combined(&choices, Reactions::default()), [], "{name}");
+    }
+}
