@@ -96,20 +96,23 @@ impl Episodes<'_> {
                 turns.clone_from(&kinds);
                 turns.shuffle(self.builder.rng);
             }
+            let others = self.other_kinds();
+            let outer = others.first().filter(|_| self.builder.rng.random_bool(0.3));
+            let outer = outer.map(|parts| self.inject_any(parts));
             match turns.pop() {
                 Some(Ingredient::Nested) => self.add_nested(),
                 Some(Ingredient::Takeover) => self.add_takeover(),
                 Some(Ingredient::Backlog) => self.add_backlog(),
                 _ => self.add_rapid(),
             }
+            self.heal(Vec::from_iter(outer));
             if self.end_episode() {
                 return;
             }
         }
     }
 
-    /// Lets a follower miss a few writes under each kind of fault. The other episodes may leave no time for a success during one,
-    /// which the run's coverage needs.
+    /// Has every kind of fault once, with time for some operations, which the run's coverage needs. The episodes may leave none.
     fn add_opening(&mut self) {
         for parts in self.builder.by_kind(isolates) {
             let target = self.follower();
@@ -120,6 +123,36 @@ impl Episodes<'_> {
             self.last_step().after = Some(Condition::Writes(OPENING_WRITES));
             self.builder.add_wait(Until::Service);
         }
+        for parts in self.other_kinds() {
+            let id = self.inject_any(&parts);
+            self.pass(&DURATIONS[2..4]);
+            self.heal(vec![id]);
+            self.builder.add_wait(Until::Service);
+        }
+    }
+
+    /// The kinds of faults in random order. Slow links already have their packet fault.
+    fn kinds(&mut self) -> Vec<Vec<FaultSort>> {
+        let has_others = self
+            .builder
+            .parts
+            .iter()
+            .any(|part| part.kind() != kinds::PACKETS);
+        let skips_packets = self.has(Ingredient::SlowLinks) && has_others;
+        self.builder
+            .by_kind(|part| !skips_packets || part.kind() != kinds::PACKETS)
+    }
+
+    /// Those that isolate no node. They may last for a whole episode.
+    fn other_kinds(&mut self) -> Vec<Vec<FaultSort>> {
+        let mut kinds = self.kinds();
+        kinds.retain(|parts| !parts.iter().copied().any(isolates));
+        kinds
+    }
+
+    fn inject_any(&mut self, parts: &[FaultSort]) -> u32 {
+        let fault = self.builder.fault_of(parts, true);
+        self.inject(fault)
     }
 
     fn last_step(&mut self) -> &mut PlanStep {
@@ -171,20 +204,10 @@ impl Episodes<'_> {
         let mut ids = Vec::new();
         for _ in 0..self.builder.rng.random_range(1..=2) {
             if self.deck.is_empty() {
-                // Slow links already have their packet fault.
-                let has_others = self
-                    .builder
-                    .parts
-                    .iter()
-                    .any(|part| part.kind() != kinds::PACKETS);
-                let skips_packets = self.has(Ingredient::SlowLinks) && has_others;
-                self.deck = self
-                    .builder
-                    .by_kind(|part| !skips_packets || part.kind() != kinds::PACKETS);
+                self.deck = self.kinds();
             }
             let parts = self.deck.pop().expect("there are faults");
-            let fault = self.builder.fault_of(&parts, true);
-            ids.push(self.inject(fault));
+            ids.push(self.inject_any(&parts));
             self.pass(&DURATIONS);
         }
         self.heal(ids);
@@ -394,7 +417,7 @@ mod tests {
                 Plan::parse(&serde_json::to_string(&plan).unwrap(), nodes).as_ref(),
                 Ok(&plan)
             );
-            assert!(plan.steps[0].at_ms >= QUIET_MS);
+            assert!(plan.steps[0].at_ms >= QUIET_MS && plan.kinds().len() == 5);
             let background = plan.faults().filter(|(id, _)| plan.is_background(*id)).count();
             assert_eq!(background, usize::from(has(Ingredient::SlowLinks)));
             assert_eq!(plan.steps.len(), 2 * plan.faults().count() - background);
@@ -414,7 +437,7 @@ mod tests {
             assert!(
                 plan.steps
                     .iter()
-                    .take(9)
+                    .take(15)
                     .any(|step| step.after == Some(Condition::Takeover))
             );
         }

@@ -15,7 +15,7 @@ use rand_chacha::ChaCha8Rng;
 use super::{Choices, Recipe, effect_of, has_kind};
 
 /// A run has at least this length, and this many election times.
-const RUN_TIME: Duration = Duration::from_secs(20);
+const RUN_TIME: Duration = Duration::from_secs(25);
 const ELECTIONS_PER_RUN: u32 = 8;
 
 /// Clients that outwait a fault see what a node does with their requests when it returns. They also send fewer.
