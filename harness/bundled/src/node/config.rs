@@ -30,6 +30,8 @@ pub struct NodeConfig {
     pub trace: Option<PathBuf>,
     /// Where to reach the other nodes: the addresses of the control node's link proxies.
     pub peers: BTreeMap<NodeId, SocketAddr>,
+    /// Where to listen for clients and for nodes. By default, it takes free ports on loopback.
+    pub listen: Option<(SocketAddr, SocketAddr)>,
     /// The initial clock skew.
     pub clock: ClockSkew,
     /// The initial disk fault.

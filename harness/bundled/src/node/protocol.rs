@@ -101,10 +101,12 @@ async fn serve<R: Replica>(
     )
     .map_err(cannot("cannot start the disk thread"))?;
 
-    let for_peers = TcpListener::bind(("127.0.0.1", 0))
+    let any_port = ([127, 0, 0, 1], 0).into();
+    let (client_address, peer_address) = config.listen.unwrap_or((any_port, any_port));
+    let for_peers = TcpListener::bind(peer_address)
         .await
         .map_err(cannot("cannot listen for nodes"))?;
-    let for_clients = TcpListener::bind(("127.0.0.1", 0))
+    let for_clients = TcpListener::bind(client_address)
         .await
         .map_err(cannot("cannot listen for clients"))?;
     let report = NodeReport::Ready {

@@ -160,6 +160,7 @@ impl Nodes {
             return Ok(());
         }
         let config = NodeConfig {
+            listen: None,
             system: self.config.setup.system.clone(),
             me: NodeId(node.0),
             cluster: self.config.setup.cluster(),
