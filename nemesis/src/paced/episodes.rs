@@ -1,4 +1,4 @@
-//! Plans that combine [ingredients](Ingredient). Each episode has up to three faults, and follows as soon as the cluster serves again.
+//! Plans that combine [ingredients](Ingredient). Each episode has a few faults, and follows as soon as the cluster serves again.
 //!
 //! ```text
 //!  takeover  ──┤ pause the leader … a write ├──

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use perjury_engine::TestSpec;
 use perjury_engine::timing::ELECTION_TIMES;
-use perjury_nemesis::faults::{lagging_follower, upgrade};
+use perjury_nemesis::faults::{lagging_follower, lost_response, upgrade};
 use perjury_nemesis::paced::{DEFAULT_ELECTION_MS, Ingredient, MIN_PACED_LIMIT_MS};
 use perjury_nemesis::{FaultSort, NamedNemesis, kinds};
 use perjury_runner::Failover;
@@ -58,12 +58,12 @@ impl Choices {
         sizes.flat_map(of_size).collect()
     }
 
-    /// Failpoints have runs of their own.
+    /// Failpoints have runs of their own. An episode is too short to be sure that a node has a response to lose.
     pub(super) fn combined_faults(&self) -> Vec<NamedNemesis> {
         self.faults
             .iter()
             .copied()
-            .filter(|fault| effect_of(fault).is_none())
+            .filter(|fault| effect_of(fault).is_none() && !has_kind(fault, lost_response::KIND))
             .collect()
     }
 
