@@ -4,6 +4,9 @@ use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
+/// How long a watch listens by default.
+pub const WATCH_MS: u64 = 2_000;
+
 /// The load options of a test. Shares are in thousandths. Zero turns an option off, also in a hunt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -196,9 +199,7 @@ impl Load {
 
     /// How long a watch listens while faults are injected, in milliseconds.
     pub fn listen_ms(self) -> u64 {
-        self.watch_ms
-            .filter(|ms| *ms > 0)
-            .map_or(crate::kafka::WATCH_MS, u64::from)
+        self.watch_ms.filter(|ms| *ms > 0).map_or(WATCH_MS, u64::from)
     }
 
     /// The number of operations on one list or set. A read returns all elements, so large ones have to be few.

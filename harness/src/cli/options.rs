@@ -91,6 +91,8 @@ mod tests {
         ("maelstrom", "a hunt on processes needs a system file"),
         ("env", "the system decides it"),
         ("plan", "a hunt generates its faults"),
+        ("combine", "a hunt chooses its ingredients"),
+        ("election-time", "a hunt measures it"),
         ("traitor", "the simulator chooses Byzantine nodes"),
         ("unsafe", "it stays within what the protocol tolerates"),
         ("verbose", "a hunt prints no verdict in full"),

@@ -21,12 +21,10 @@ use rand_chacha::ChaCha8Rng;
 use super::{COMPACTED, WATCH};
 use crate::common::{self, ValueGenerator, chance_percent, is_ok};
 use crate::keys::RotatingKeys;
+use crate::load::WATCH_MS;
 use crate::options::Options;
 use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
-
-/// How long a watch listens by default.
-pub const WATCH_MS: u64 = 2_000;
 
 const LOGS: usize = 3;
 const WATCHED_KEYS: usize = 2;

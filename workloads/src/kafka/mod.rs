@@ -30,7 +30,8 @@ use crate::options::Options;
 use crate::situation::Situation;
 use crate::workload::{Call, MinimumCoverage, Workload};
 
-pub use external::{LogWorkload, WATCH_MS};
+pub use crate::load::WATCH_MS;
+pub use external::LogWorkload;
 pub use perjury_checker::messaging::logs::{
     COMMIT, COMMITTED, COMPACTED, LOG_TXN, POLL, SEND, WATCH, anomaly_title, requested_offsets,
 };

@@ -117,6 +117,8 @@ fn execute(line: &str, state: &Mutex<State>) -> io::Result<String> {
                 socket.send_to(b"x", at)?;
             }
             let answers = std::iter::from_fn(|| socket.recv(&mut [0; 8]).ok()).count();
+            // On a shared localhost, a late reply crosses the link only if its port is still open.
+            std::mem::forget(socket);
             Ok(answers.to_string())
         }
         _ => panic!("{line}"),
