@@ -13,7 +13,6 @@ use perjury_workloads::Updates;
 use crate::checkpoint::begins_fault;
 use crate::finished::FinishedTest;
 use crate::options::{Failover, MS};
-use crate::quiet::Restart;
 use crate::step::{DRIVER_TIMEOUT, FaultRecord, Phase};
 
 /// An outage is proven only if its attempts follow each other at least this closely.
@@ -44,6 +43,12 @@ enum Evidence {
     /// A fault hit other nodes. It may have been forwarded to one of those, and wait there while new writes would succeed.
     AtFirst,
     Throughout,
+}
+
+/// A fault after which these nodes were started again. They may serve before its end is reported.
+pub(crate) struct Restart {
+    pub down: Range<u64>,
+    pub nodes: BTreeSet<Node>,
 }
 
 type FaultPeriod<'a> = (Range<u64>, &'a FaultRecord);

@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use perjury_checker::{Function, Operation, Outcome};
-use perjury_nemesis::Node;
 use perjury_verdict::{Circumstance, Incident, QuietOperations};
 use perjury_workloads::{Gap, GapKind, Updates};
 
-use crate::availability::has_written;
+use crate::availability::{Restart, has_written};
 use crate::finished::FinishedTest;
 use crate::fresh_keys::is_fresh;
 use crate::options::MS;
@@ -20,24 +19,16 @@ const INTERVAL_NS: u64 = 1_000 * MS;
 /// A kind of operation has stopped working after this many failures in a row, if as many other writes succeeded meanwhile.
 const MIN_STREAK: usize = 10;
 
-/// A fault after which these nodes were started again. They may serve before its end is reported.
-pub(crate) struct Restart {
-    pub down: Range<u64>,
-    pub nodes: BTreeSet<Node>,
-}
-
-impl Restart {
-    /// Whether an operation got its response before the restart.
-    fn follows(&self, operation: &Operation) -> bool {
-        let node = operation
-            .completion
-            .node
-            .as_ref()
-            .and_then(|name| name.parse().ok());
-        match node.is_some_and(|node| self.nodes.contains(&node)) {
-            true => operation.invoked.time < self.down.start,
-            false => ended(operation) < self.down.end,
-        }
+/// Whether an operation got its response before a restart.
+fn precedes(operation: &Operation, restart: &Restart) -> bool {
+    let node = operation
+        .completion
+        .node
+        .as_ref()
+        .and_then(|name| name.parse().ok());
+    match node.is_some_and(|node| restart.nodes.contains(&node)) {
+        true => operation.invoked.time < restart.down.start,
+        false => ended(operation) < restart.down.end,
     }
 }
 
@@ -114,7 +105,7 @@ fn stopped_at(
     };
     let mut later = operations[last..].iter().filter(|one| is_own(one));
     operations[last].invoked.time < restart.down.end
-        && !later.any(|one| restart.follows(one) && one.completion.error == failed.completion.error)
+        && !later.any(|one| precedes(one, restart) && one.completion.error == failed.completion.error)
 }
 
 impl FinishedTest {
