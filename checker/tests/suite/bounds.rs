@@ -1,6 +1,6 @@
 //! Compares the set and counter checkers with direct implementations of their definitions.
 
-use crate::size::size;
+use crate::size::sizes;
 use crate::support;
 
 use perjury_checker::{
@@ -10,7 +10,7 @@ use perjury_checker::{counter, sets};
 use support::{Rng, ordered};
 
 fn histories() -> u64 {
-    size(3_000, 100_000)
+    sizes(1_000, 3_000, 100_000)
 }
 
 /// An operation in flight: process, function, argument, and its completion once that is decided.

@@ -192,7 +192,8 @@ fn deadline_never_makes_a_sequential_consistency_violation_valid() {
     }
     let history = recorded(&operations);
     let mut invalid = 0;
-    for most in 0..400 {
+    let step = crate::size::sizes(4, 1, 1);
+    for most in (0..400).step_by(step) {
         let finding = quorum::sequential_consistency(&history, &expiring_after(most).0);
         assert_ne!(finding.verdict, Verdict::Valid, "{most}: {}", finding.sentence);
         let proven = finding.verdict == Verdict::Invalid;
@@ -204,7 +205,7 @@ fn deadline_never_makes_a_sequential_consistency_violation_valid() {
         );
         invalid += u64::from(proven);
     }
-    assert!(invalid > 100, "{invalid}");
+    assert!(invalid * step as u64 > 100, "{invalid}");
 }
 
 /// A register that counts calls of `step`.

@@ -1,6 +1,6 @@
 //! Compares the lease and unique-id checkers with direct implementations of their definitions.
 
-use crate::size::size;
+use crate::size::sizes;
 use crate::support;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use support::Rng;
 use support::plays::show;
 
 fn histories() -> u64 {
-    size(1_000, 10_000)
+    sizes(300, 1_000, 10_000)
 }
 
 /// Generates random acquires, renewals and releases by a few processes, without mutual exclusion.

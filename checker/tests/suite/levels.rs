@@ -1,6 +1,6 @@
 //! Tests the consistency models weaker than linearizability, against brute force and on examples.
 
-use crate::size::size;
+use crate::size::{size, sizes};
 use crate::support;
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ fn histories() -> u64 {
     std::env::var("PERJURY_ORACLE_HISTORIES")
         .ok()
         .and_then(|count| count.parse().ok())
-        .unwrap_or(size(1_500, 12_000))
+        .unwrap_or(sizes(500, 1_500, 12_000))
 }
 
 fn check_levels(history: &History, cell: &Cell) -> Finding {

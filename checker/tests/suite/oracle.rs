@@ -1,6 +1,6 @@
 //! Compares every linearizability method with a brute-force oracle on many small random histories.
 
-use crate::size::size;
+use crate::size::sizes;
 use crate::support;
 
 use std::ops::Range;
@@ -15,8 +15,8 @@ use support::{Kind, Rng, Shape, draw, linearizable, linearizable_if, ordered};
 /// The rounds to run for each family. `PERJURY_ORACLE_HISTORIES` takes a count, or a range such as `2000000..3000000`
 /// to split a long run.
 fn rounds() -> Range<u64> {
-    let asked =
-        std::env::var("PERJURY_ORACLE_HISTORIES").unwrap_or_else(|_| size("1500", "100000").to_owned());
+    let asked = std::env::var("PERJURY_ORACLE_HISTORIES")
+        .unwrap_or_else(|_| sizes("500", "1500", "100000").to_owned());
     let (from, to) = asked.split_once("..").unwrap_or(("0", &asked));
     let number = |text: &str| text.parse::<u64>().expect("a number of histories, or FROM..TO");
     number(from)..number(to)

@@ -102,7 +102,7 @@ pub fn execute(
         observed.map(|()| writer).map_err(Into::into),
         ran,
         decision,
-        events,
+        options,
     )
 }
 

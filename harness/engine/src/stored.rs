@@ -23,6 +23,8 @@ pub struct RunOptions {
     pub check_limit: Duration,
     /// Where progress is reported.
     pub events: Events,
+    /// Whether a run gets its report and JUnit file. Perjury's own tests leave them out of most simulated runs.
+    pub writes_reports: bool,
 }
 
 /// A run that was checked and stored.
@@ -83,7 +85,7 @@ pub(crate) fn store(
     writer: Result<RunWriter>,
     ran: ExecutedTest,
     decision: Decision,
-    events: &Events,
+    options: &RunOptions,
 ) -> Result<StoredRun> {
     let Decision { summary, verdict, .. } = decision;
     let keep = || -> Result<(RunFolder, Evidence)> {
@@ -101,14 +103,18 @@ pub(crate) fn store(
         }
         let folder = writer.finish(&verdict)?;
         let evidence = folder.evidence_with(ran.finished.history)?;
-        folder.write_reports(&evidence)?;
+        if options.writes_reports {
+            folder.write_reports(&evidence)?;
+        }
         Ok((folder, evidence))
     };
     let (folder, evidence) = keep().map_err(|error| storage_failure(&summary, &error))?;
     if let Some(data) = ran.node_data.filter(|_| summary.exit_code == exit::VIOLATION) {
         let path = folder.path().join(NODE_DATA);
         if let Err(error) = data.copy_to(&path) {
-            events.note(format_args!("warning: the nodes' data was not kept: {error}"));
+            options
+                .events
+                .note(format_args!("warning: the nodes' data was not kept: {error}"));
             let _ = std::fs::remove_dir_all(path);
         }
     }

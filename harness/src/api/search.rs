@@ -268,6 +268,7 @@ impl Launcher for Threads<'_> {
         let options = RunOptions {
             store: store.to_owned(),
             check_limit: self.setup.check_limit,
+            writes_reports: true,
             events: Events::new(move |event| match (event, &mut *lock(&running)) {
                 (perjury_engine::Event::Running(handle), Some(running)) => {
                     drop(running.insert(seed, handle.clone()))

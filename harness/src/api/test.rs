@@ -274,6 +274,7 @@ impl Test {
         let options = RunOptions {
             store: setup.store.clone(),
             check_limit: setup.check_limit,
+            writes_reports: true,
             events: Events::new(print_event),
         };
         let run = setup.run(&setup.spec, &options).map_err(Error::of_engine)?;

@@ -68,6 +68,7 @@ fn run_job(store: PathBuf) -> Result<FinishedRun, CommandError> {
     let options = RunOptions {
         store,
         check_limit,
+        writes_reports: true,
         events,
     };
     let run = perjury_engine::run(&mut *environments::of_target(&spec.target), &spec, &options)?;

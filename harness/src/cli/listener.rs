@@ -43,6 +43,7 @@ pub fn run_options(store: &StoreArg, check_limit: Duration, detail: Detail) -> R
     RunOptions {
         store: store.dir.clone(),
         check_limit,
+        writes_reports: true,
         events: events(detail),
     }
 }

@@ -1,18 +1,17 @@
-//! The browser tests of the run report, and the list of all browser tests.
+//! The browser tests of the run report, and the list of those that need only a browser.
 
 use serde_json::json;
 
-use crate::devtools::Page;
-use crate::runs::{KINDS, Runs};
+use crate::browser::devtools::Page;
+use crate::browser::runs::{KINDS, Runs};
+use crate::browser::{Check, axe, hunt, picture, store};
 use crate::size::size;
-use crate::{Check, axe, hunt, million, picture, store};
 
 pub const ALL: &[(&str, Check)] = &[
     (
         "every kind of run has its parts, fetches nothing and logs nothing",
         every_kind,
     ),
-    ("no accessibility violations in light or dark mode", accessible),
     ("the timeline zooms, moves and fits", zoom_and_move),
     ("operations are selected by mouse and keys", select),
     ("n and p jump between anomalies", jump),
@@ -37,12 +36,10 @@ pub const ALL: &[(&str, Check)] = &[
         "the page of a hunt leads to the report",
         hunt::leads_to_the_report,
     ),
-    ("the nodes' data is not served", store::node_data_is_private),
     (
         "the store is served, sorted, filtered and compared",
         store::served,
     ),
-    ("measure: a million operations", million::million),
 ];
 
 fn open(page: &mut Page<'_>, kind: &str) {
@@ -102,7 +99,7 @@ fn every_kind(page: &mut Page<'_>) {
 const PAINTED: &str = "((canvas) => { const pixels = new Uint32Array(canvas.getContext('2d')
     .getImageData(0, 0, canvas.width, canvas.height).data.buffer); return new Set(pixels).size > 12; })";
 
-fn accessible(page: &mut Page<'_>) {
+pub fn accessible(page: &mut Page<'_>) {
     let axe = axe().expect("axe-core");
     for (index, kind) in KINDS.iter().enumerate() {
         // At the small size, the reports alternate between the two schemes.

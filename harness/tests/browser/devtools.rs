@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader};
 use std::net::TcpStream;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -15,19 +15,6 @@ use tungstenite::{Message, WebSocket};
 
 /// Timeout for any response from the browser.
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Where Chromium is: `PERJURY_CHROMIUM`, or one of its usual names on the path.
-pub fn chromium() -> Option<PathBuf> {
-    if let Some(named) = std::env::var_os("PERJURY_CHROMIUM") {
-        return Some(named.into());
-    }
-    let path = std::env::var_os("PATH")?;
-    let folders: Vec<_> = std::env::split_paths(&path).collect();
-    ["chromium", "chromium-browser", "google-chrome", "chrome"]
-        .iter()
-        .flat_map(|name| folders.iter().map(move |folder| folder.join(name)))
-        .find(|candidate| candidate.is_file())
-}
 
 /// A browser process with a fresh profile, killed on drop.
 pub struct Browser {

@@ -3,10 +3,10 @@
 use perjury_results::hunt::{HuntFolder, HuntRecord, RunGroup};
 use serde_json::json;
 
-use crate::checks::assert_clean;
-use crate::devtools::Page;
-use crate::runs::{Runs, Server};
-use crate::{axe, picture};
+use crate::browser::checks::assert_clean;
+use crate::browser::devtools::Page;
+use crate::browser::runs::{Runs, Server};
+use crate::browser::{axe, picture};
 
 fn record(runs: &Runs) -> HuntRecord {
     let group = |kind: &str, run: &str| RunGroup {

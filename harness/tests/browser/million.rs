@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::checks::assert_clean;
-use crate::devtools::Page;
-use crate::runs::Runs;
+use crate::browser::checks::assert_clean;
+use crate::browser::devtools::Page;
+use crate::browser::runs::Runs;
+use crate::framework::{clean_command, program};
 
 /// Times writing, opening and panning the report. The times are printed rather than held to tight limits, because
 /// the machine may be busy.
@@ -19,7 +20,7 @@ pub fn million(page: &mut Page<'_>) {
     });
     let made = began.elapsed();
     let began = std::time::Instant::now();
-    let done = crate::runs::perjury()
+    let done = clean_command(program())
         .arg("report")
         .arg(report.parent().expect("a run"))
         .output()

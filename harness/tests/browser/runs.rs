@@ -3,10 +3,12 @@
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::OnceLock;
 
 use tempfile::TempDir;
+
+use crate::framework::{clean_command, program};
 
 /// A fixture run: its command line and expected result.
 pub struct Kind {
@@ -108,42 +110,31 @@ pub struct Runs {
     folder: TempDir,
 }
 
-/// A `perjury` command that inherits no settings from the environment.
-pub fn perjury() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_perjury"));
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("PERJURY_") || name == "GITHUB_STEP_SUMMARY" {
-            command.env_remove(name);
-        }
-    }
-    command.stdin(Stdio::null());
-    command
-}
-
 impl Runs {
-    /// The runs, created on first use.
     pub fn get() -> &'static Self {
         static RUNS: OnceLock<Runs> = OnceLock::new();
-        RUNS.get_or_init(|| {
-            let folder = tempfile::tempdir().expect("a folder");
-            for kind in KINDS {
-                make(kind, folder.path());
-            }
-            Runs { folder }
+        RUNS.get_or_init(|| Runs {
+            folder: tempfile::tempdir().expect("a folder"),
         })
     }
 
-    /// The store.
+    /// The store, with all runs.
     pub fn store(&self) -> &Path {
+        KINDS.iter().for_each(|kind| drop(self.run(kind.name)));
         self.folder.path()
     }
 
-    /// The folder of the run of a kind.
+    /// The folder of the run of a kind, which is created on first use.
     pub fn run(&self, name: &str) -> PathBuf {
-        let runs = std::fs::read_dir(self.folder.path().join(name)).expect("its runs");
-        runs.map(|entry| entry.expect("an entry").path())
-            .next()
-            .expect("a run")
+        let folder = self.folder.path().join(name);
+        if !folder.exists() {
+            make(
+                KINDS.iter().find(|kind| kind.name == name).expect("a kind"),
+                self.folder.path(),
+            );
+        }
+        let mut runs = std::fs::read_dir(folder).expect("its runs").flatten();
+        runs.next().expect("a run").path()
     }
 
     /// The report of a kind.
@@ -161,7 +152,7 @@ impl Runs {
             let text = std::fs::read_to_string(from.join(&relative)).expect("a text");
             std::fs::write(target.join(&relative), change(&relative, text)).expect("it is written");
         }
-        let done = perjury()
+        let done = clean_command(program())
             .arg("report")
             .arg(&target)
             .output()
@@ -198,7 +189,7 @@ fn files(run: &Path) -> Vec<String> {
 }
 
 fn make(kind: &Kind, store: &Path) {
-    let mut command = perjury();
+    let mut command = clean_command(program());
     command.arg("test").args(kind.arguments.split_whitespace());
     command.args(["--name", kind.name, "--store"]).arg(store);
     if kind.name == "harness-failure" {
@@ -224,7 +215,7 @@ pub struct Server {
 impl Server {
     /// Starts the server on a free port.
     pub fn start(arguments: &[&OsStr]) -> Self {
-        let mut command = perjury();
+        let mut command = clean_command(program());
         command.args(["serve", "--port", "0"]).args(arguments);
         let mut child = command
             .stdout(Stdio::piped())

@@ -1,15 +1,11 @@
 //! The pages of `perjury serve`.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
-
-use perjury_results::{NODE_DATA, RunFolder};
 use serde_json::json;
 
-use crate::checks::assert_clean;
-use crate::devtools::Page;
-use crate::runs::{KINDS, Runs, Server};
-use crate::{axe, picture};
+use crate::browser::checks::assert_clean;
+use crate::browser::devtools::Page;
+use crate::browser::runs::{KINDS, Runs, Server};
+use crate::browser::{axe, picture};
 
 /// Checks the run list, the comparison, the matrix and a served report.
 pub fn served(page: &mut Page<'_>) {
@@ -87,30 +83,4 @@ pub fn served(page: &mut Page<'_>) {
         json!("refused"),
         "the report's own policy lets it fetch nothing"
     );
-}
-
-/// This uses a socket, because the pages' security policy forbids fetching.
-pub fn node_data_is_private(_: &mut Page<'_>) {
-    let runs = Runs::get();
-    let run = RunFolder::at(runs.run("unknown"));
-    let data = run.path().join(NODE_DATA);
-    std::fs::create_dir(&data).expect("a folder");
-    std::fs::write(data.join("report.html"), "private").expect("a file");
-    let server = Server::start(&["--store".as_ref(), runs.store().as_os_str()]);
-    let id = run.time_and_id().expect("an id").1;
-    let get = |rest: &str| {
-        let address = server.url.trim_start_matches("http://").trim_end_matches('/');
-        let mut stream = TcpStream::connect(address).expect("a connection");
-        write!(stream, "GET /runs/{id}{rest} HTTP/1.0\r\nHost: localhost\r\n\r\n").expect("a request");
-        let mut response = Vec::new();
-        stream.read_to_end(&mut response).expect("a response");
-        String::from_utf8_lossy(&response).into_owned()
-    };
-    // A zip does not compress its file names.
-    let archive = get("/run.zip");
-    assert!(archive.contains("history.jsonl") && !archive.contains(NODE_DATA));
-    for separator in ["/", "%2F"] {
-        let response = get(&format!("{separator}{NODE_DATA}/report.html"));
-        assert!(response.starts_with("HTTP/1.0 404"), "{response}");
-    }
 }

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use crate::case::Case;
-use crate::random::{Random, Stream};
-use crate::request::{Command, Request};
+use crate::conformance::case::Case;
+use crate::conformance::random::{Random, Stream};
+use crate::conformance::request::{Command, Request};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requests {

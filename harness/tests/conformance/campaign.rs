@@ -6,8 +6,8 @@ use std::sync::Mutex;
 
 use libtest_mimic::Failed;
 
-use crate::folder::{self, Mode};
-use crate::outcome::{Outcome, Scenario, Truth, Verdict};
+use crate::conformance::folder::Mode;
+use crate::conformance::outcome::{Outcome, Scenario, Truth, Verdict};
 
 /// At most this share of the undisturbed legal runs may be unknown.
 const MAX_UNKNOWN_PERCENT: usize = 10;
@@ -230,7 +230,7 @@ fn run_case(case: &dyn Scenario, mode: Mode) -> Result<Outcome, String> {
 fn rerun(case: &dyn Scenario, mode: Mode) -> String {
     let (name, seed) = (case.to_string(), case.seed());
     let program = match mode {
-        Mode::Processes => folder::perjury().display().to_string(),
+        Mode::Processes => crate::framework::program().display().to_string(),
         Mode::Simulated => "simulated".to_owned(),
     };
     let family = name.split(' ').next().unwrap_or_default();

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::breakage::{Breakage, Outage};
-use crate::dialect::{self, Dialect};
-use crate::files::NODES;
-use crate::habit::{BROKEN_TOOLS, CLUSTER_HABITS, FOLLOWER_HABITS, HABITS, Habit, LAG_HABITS};
-use crate::known::{self, Known};
-use crate::load::{self, Load};
-use crate::random::{Random, Stream};
-use crate::speed::Speed;
-use crate::{convergence, failover};
+use crate::conformance::breakage::{Breakage, Outage};
+use crate::conformance::dialect::{self, Dialect};
+use crate::conformance::files::NODES;
+use crate::conformance::habit::{BROKEN_TOOLS, CLUSTER_HABITS, FOLLOWER_HABITS, HABITS, Habit, LAG_HABITS};
+use crate::conformance::known::{self, Known};
+use crate::conformance::load::{self, Load};
+use crate::conformance::random::{Random, Stream};
+use crate::conformance::speed::Speed;
+use crate::conformance::{convergence, failover};
 
 /// The default length of the main phase.
 const TIME_LIMIT_MS: u64 = 3_000;

@@ -1,7 +1,7 @@
 //! Cases with eventually consistent followers that converge slowly or never.
 
-use crate::case::{Bug, Case, Ending, Fault, Workload};
-use crate::habit::Habit;
+use crate::conformance::case::{Bug, Case, Ending, Fault, Workload};
+use crate::conformance::habit::Habit;
 
 /// Replaces a case if its seed belongs to one of these. Each has two variants.
 pub fn replace(case: &Case) -> Option<Case> {

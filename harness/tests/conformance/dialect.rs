@@ -4,9 +4,9 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use crate::case::{Bug, Case, Ending, Fault, Workload};
-use crate::habit::Habit;
-use crate::random::{Random, Stream};
+use crate::conformance::case::{Bug, Case, Ending, Fault, Workload};
+use crate::conformance::habit::Habit;
+use crate::conformance::random::{Random, Stream};
 
 /// A driver's texts for a timeout, a refused connection, a broken connection and a rejection. `{}` is the node's message.
 #[rustfmt::skip]

@@ -8,11 +8,11 @@ use std::time::Duration;
 use perjury_runtime::thread::{self, sleep};
 use serde_json::{Value, json};
 
-use crate::case::{Case, Workload};
-use crate::dialect::Timeouts;
-use crate::habit::Habit;
-use crate::os::{Stdio, Stream, random};
-use crate::truth::History;
+use crate::conformance::case::{Case, Workload};
+use crate::conformance::dialect::Timeouts;
+use crate::conformance::habit::Habit;
+use crate::conformance::os::{Stdio, Stream, random};
+use crate::conformance::truth::History;
 
 /// A driver that hangs or exits does so at this request, not counting probes.
 const FATAL_REQUEST: usize = 60;

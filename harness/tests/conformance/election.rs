@@ -12,13 +12,13 @@ use std::time::Duration;
 use perjury_runtime::Instant;
 use perjury_runtime::thread::sleep;
 
-use crate::case::Case;
-use crate::files::NODES;
-use crate::folder::OUTPUT;
-use crate::habit::Habit;
-use crate::os::Stream;
-use crate::request::Request;
-use crate::simulation::RECOVERING;
+use crate::conformance::case::Case;
+use crate::conformance::files::NODES;
+use crate::conformance::folder::OUTPUT;
+use crate::conformance::habit::Habit;
+use crate::conformance::os::Stream;
+use crate::conformance::request::Request;
+use crate::conformance::simulation::RECOVERING;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(80);
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(350);

@@ -1,9 +1,9 @@
 //! Cases in which the nodes elect their leader.
 
-use crate::case::{Bug, Case, Ending, Fault, Workload};
-use crate::habit::Habit;
-use crate::load::Load;
-use crate::random::{Random, Stream};
+use crate::conformance::case::{Bug, Case, Ending, Fault, Workload};
+use crate::conformance::habit::Habit;
+use crate::conformance::load::Load;
+use crate::conformance::random::{Random, Stream};
 
 /// The further habits of a legal case, with their probabilities in percent.
 pub const HABITS: &[(Habit, u64)] = &[

@@ -4,13 +4,13 @@ use std::io;
 
 use serde_json::{Value, json};
 
-use crate::case::{Bug, Case, Ending, Fault, Workload};
-use crate::folder::Folder;
-use crate::habit::Habit;
-use crate::known;
-use crate::load::Load;
-use crate::programs::{CHECKER, CRASH, DRIVER, NODE};
-use crate::state::models::{GUESTS_MODEL, Purchase, SEATS_MODEL, STOCK_MODEL};
+use crate::conformance::case::{Bug, Case, Ending, Fault, Workload};
+use crate::conformance::folder::Folder;
+use crate::conformance::habit::Habit;
+use crate::conformance::known;
+use crate::conformance::load::Load;
+use crate::conformance::programs::{CHECKER, CRASH, DRIVER, NODE};
+use crate::conformance::state::models::{GUESTS_MODEL, Purchase, SEATS_MODEL, STOCK_MODEL};
 
 pub const NODES: usize = 3;
 

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -12,9 +12,10 @@ use nix::unistd::Pid;
 use perjury_engine::StoredRun;
 use tempfile::TempDir;
 
-use crate::programs;
-use crate::simulation::{self, Simulation};
-use crate::truth::Journal;
+use crate::conformance::programs;
+use crate::conformance::simulation::{self, Simulation};
+use crate::conformance::truth::Journal;
+use crate::framework;
 
 /// Perjury's output.
 pub const OUTPUT: &str = "output.txt";
@@ -24,6 +25,9 @@ pub const RUNS: &str = "runs";
 
 /// A run that takes this long hangs.
 const WATCHDOG: Duration = Duration::from_secs(600);
+
+/// One in this many simulated seeds gets a report, as does a folder that is kept.
+const REPORT_PERIOD: u64 = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mode {
@@ -38,12 +42,6 @@ pub struct Folder {
     pub slowdown: u32,
     /// The latest run, if it was simulated.
     pub simulated_run: Option<StoredRun>,
-}
-
-/// The program under test.
-pub fn perjury() -> PathBuf {
-    let chosen = std::env::var_os("CONFORMANCE_PERJURY").and_then(|path| std::path::absolute(path).ok());
-    chosen.unwrap_or_else(|| env!("CARGO_BIN_EXE_perjury").into())
 }
 
 impl Folder {
@@ -65,6 +63,9 @@ impl Folder {
     }
 
     pub fn keep(self) -> PathBuf {
+        if let Some(run) = &self.simulated_run {
+            run.folder.write_reports(&run.evidence).expect("a report");
+        }
         self.directory.keep()
     }
 
@@ -103,6 +104,7 @@ impl Folder {
         let simulation = Simulation {
             interrupt_after,
             slowdown: self.slowdown,
+            report_period: REPORT_PERIOD,
             ..Simulation::new(
                 self.path(),
                 Rc::new(|words, stdio| programs::run(words, stdio).expect("a role")),
@@ -117,21 +119,13 @@ impl Folder {
     }
 
     pub fn command(&self) -> io::Result<Command> {
-        let mut command = Command::new(perjury());
-        // These would change the options, or report the bugs to the CI job.
-        for (name, _) in std::env::vars_os() {
-            let text = name.to_string_lossy();
-            if text.starts_with("PERJURY_") || text.starts_with("GITHUB_") {
-                command.env_remove(&name);
-            }
-        }
+        let mut command = framework::clean_command(framework::program());
         let output = File::options()
             .create(true)
             .append(true)
             .open(self.path().join(OUTPUT))?;
         command
             .current_dir(self.path())
-            .stdin(Stdio::null())
             .stdout(output.try_clone()?)
             .stderr(output);
         Ok(command)

@@ -4,10 +4,10 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::case::{Bug, Case, Ending, Fault, Workload};
-use crate::os;
-use crate::request::Request;
-use crate::truth::{self, Record, Witness};
+use crate::conformance::case::{Bug, Case, Ending, Fault, Workload};
+use crate::conformance::os;
+use crate::conformance::request::Request;
+use crate::conformance::truth::{self, Record, Witness};
 
 /// The file's `fail_on_log`. It does not match a fatal panic, which therefore has to be found as a crash.
 pub const BACKGROUND_PANIC: &str = "thread 'compactor' panicked";

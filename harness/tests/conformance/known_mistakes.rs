@@ -1,7 +1,7 @@
 //! Wrong verdicts that Perjury is known to give. A campaign tolerates them only at about their measured rate, so that they hide
 //! no new one. Delete a row together with its fix.
 
-use crate::outcome::Mistake;
+use crate::conformance::outcome::Mistake;
 
 /// The counts are those of `.ci/conformance simulated 400001 50000` and `.ci/long simulated` together.
 const MEASURED_SEEDS: f64 = 94_000.0;

@@ -7,11 +7,11 @@ use libtest_mimic::Failed;
 use regex::{Captures, Regex};
 use serde_json::Value;
 
-use crate::case::{Bug, Case, Ending, Fault, Workload};
-use crate::folder::Mode;
-use crate::habit::Habit;
-use crate::outcome::{Scenario, Truth, Verdict};
-use crate::speed::Speed;
+use crate::conformance::case::{Bug, Case, Ending, Fault, Workload};
+use crate::conformance::folder::Mode;
+use crate::conformance::habit::Habit;
+use crate::conformance::outcome::{Scenario, Truth, Verdict};
+use crate::conformance::speed::Speed;
 
 /// From this seed on, and again every 50 seeds, each option has a case with its bug.
 const FIRST_BUG_SEED: u64 = 41;

@@ -1,9 +1,9 @@
 //! The store's sessions. A token is valid for one epoch, which a restart or time may end.
 
-use crate::case::Case;
-use crate::habit::Habit;
-use crate::os;
-use crate::request::Request;
+use crate::conformance::case::Case;
+use crate::conformance::habit::Habit;
+use crate::conformance::os;
+use crate::conformance::request::Request;
 
 /// A token lasts from one to two of these.
 const EPOCH_MS: u64 = 900;

@@ -12,17 +12,17 @@ use perjury_runtime::Instant;
 use perjury_runtime::thread::{self, sleep};
 use serde_json::{Value, json};
 
-use crate::breakage::Symptom;
-use crate::case::{Bug, Case, Workload};
-use crate::election::{Election, Role};
-use crate::habit::Habit;
-use crate::known::Failures;
-use crate::load::{self, Load};
-use crate::login::Sessions;
-use crate::os::{self, Port, Stream, random};
-use crate::replica::Replica;
-use crate::request::{RESTART, Reply, Request, Versions};
-use crate::truth::{self, Record, Witness};
+use crate::conformance::breakage::Symptom;
+use crate::conformance::case::{Bug, Case, Workload};
+use crate::conformance::election::{Election, Role};
+use crate::conformance::habit::Habit;
+use crate::conformance::known::Failures;
+use crate::conformance::load::{self, Load};
+use crate::conformance::login::Sessions;
+use crate::conformance::os::{self, Port, Stream, random};
+use crate::conformance::replica::Replica;
+use crate::conformance::request::{RESTART, Reply, Request, Versions};
+use crate::conformance::truth::{self, Record, Witness};
 
 const START_DELAY: Duration = Duration::from_millis(600);
 const CATCH_UP_TIME: Duration = Duration::from_secs(2);

@@ -1,4 +1,4 @@
-//! What the stores need of an operating system. They run unchanged as processes and in a [simulation](crate::simulation).
+//! What the stores need of an operating system. They run unchanged as processes and in a [simulation](crate::conformance::simulation).
 
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
@@ -12,8 +12,8 @@ use nix::time::{ClockId, clock_gettime};
 use perjury_external::driver::built_in::WriteLine;
 use perjury_runtime::{is_simulated, thread, wall_clock};
 
-use crate::simulation::network::{Listener, Socket};
-use crate::simulation::world::world;
+use crate::conformance::simulation::network::{Listener, Socket};
+use crate::conformance::simulation::world::world;
 
 /// The lines of a program's standard input and output.
 pub struct Stdio {

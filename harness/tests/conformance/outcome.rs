@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::folder::{Folder, Mode, OUTPUT, RUNS};
-use crate::known_mistakes::KnownMistake;
+use crate::conformance::folder::{Folder, Mode, OUTPUT, RUNS};
+use crate::conformance::known_mistakes::KnownMistake;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Truth {

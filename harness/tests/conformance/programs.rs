@@ -2,9 +2,9 @@
 
 use std::io;
 
-use crate::case::Case;
-use crate::os::Stdio;
-use crate::{crashes, driver, node, responses, services, sweep};
+use crate::conformance::case::Case;
+use crate::conformance::os::Stdio;
+use crate::conformance::{crashes, driver, node, responses, services, sweep};
 
 pub const NODE: &str = "as-node";
 pub const SAVING_NODE: &str = "as-saving-node";

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use nix::fcntl::{Flock, FlockArg};
 
-use crate::case::Case;
-use crate::request::{Command, Reply, Request, Versions};
-use crate::state::State;
-use crate::{os, truth};
+use crate::conformance::case::Case;
+use crate::conformance::request::{Command, Reply, Request, Versions};
+use crate::conformance::state::State;
+use crate::conformance::{os, truth};
 
 pub struct Replica {
     node: usize,

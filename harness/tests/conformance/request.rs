@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::breakage::Symptom;
-use crate::truth::Step;
+use crate::conformance::breakage::Symptom;
+use crate::conformance::truth::Step;
 
 /// The function of the command that a node logs when it starts again.
 pub const RESTART: &str = "restart";

@@ -8,13 +8,13 @@ use perjury_results::RunFolder;
 use perjury_runner::Phase;
 use serde_json::Value;
 
-use crate::case::{Case, Ending, MODEL_OPENING_MS, Workload};
-use crate::files;
-use crate::folder::{Folder, Mode, OUTPUT, RUNS};
-use crate::habit::Habit;
-use crate::outcome::{Mistake, Outcome, Scenario, Truth, Verdict};
-use crate::simulation;
-use crate::truth::{History, Journal};
+use crate::conformance::case::{Case, Ending, MODEL_OPENING_MS, Workload};
+use crate::conformance::files;
+use crate::conformance::folder::{Folder, Mode, OUTPUT, RUNS};
+use crate::conformance::habit::Habit;
+use crate::conformance::outcome::{Mistake, Outcome, Scenario, Truth, Verdict};
+use crate::conformance::simulation;
+use crate::conformance::truth::{History, Journal};
 
 /// A second check costs as much as the first, so only one in this many simulated runs gets it.
 const RECHECK_PERIOD: u64 = 7;

@@ -9,10 +9,10 @@ use perjury_runtime::Instant;
 use perjury_verdict::Summary;
 use serde_json::{Value, json};
 
-use crate::folder::{Folder, Mode, OUTPUT};
-use crate::node::{Message, read_request};
-use crate::os::{Port, Stdio, Stream};
-use crate::simulation::{PROGRAM, Simulation};
+use crate::conformance::folder::{Folder, Mode, OUTPUT};
+use crate::conformance::node::{Message, read_request};
+use crate::conformance::os::{Port, Stdio, Stream};
+use crate::conformance::simulation::{PROGRAM, Simulation};
 
 /// Three nodes. `NODE` stands for the store's command, and `PROGRAM` for that of [`Scripted::program`].
 pub const FILE: &str = r#"

@@ -1,11 +1,12 @@
 //! Chooses the cases of a campaign. `.ci/conformance` sets the variables.
 
-use libtest_mimic::{Failed, Trial};
+use libtest_mimic::Failed;
 
-use crate::campaign::{Campaign, Cases};
-use crate::folder::Mode;
-use crate::outcome::Scenario;
-use crate::{case, crashes, responses, services, sweep};
+use crate::conformance::campaign::{Campaign, Cases};
+use crate::conformance::folder::Mode;
+use crate::conformance::outcome::Scenario;
+use crate::conformance::{case, crashes, responses, services, sweep};
+use crate::framework::Test;
 
 /// A store that runs in both modes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,39 +63,39 @@ fn setting(name: &str, default: u64) -> Result<u64, Failed> {
     value.map_err(|error| format!("{name}: {error}").into())
 }
 
-pub fn trials() -> Result<Vec<Trial>, Failed> {
+pub fn tests() -> Result<Vec<Test>, Failed> {
     let first = setting("CONFORMANCE_FIRST_SEED", 1)?;
     let count = setting("CONFORMANCE_COUNT", 0)?;
     let seeds = first..first + count;
     let pattern = regex::Regex::new(&std::env::var("CONFORMANCE_MATCH").unwrap_or_default())?;
     let mode = std::env::var("CONFORMANCE_MODE").unwrap_or_default();
-    let (mut trials, mut cases) = (Vec::new(), Family::simulated_cases(seeds.clone()));
+    let (mut tests, mut cases) = (Vec::new(), Family::simulated_cases(seeds.clone()));
     if mode.is_empty() {
-        trials.extend(
+        tests.extend(
             seeds
                 .clone()
-                .map(|seed| crashes::Case::generate(seed).into_trial()),
+                .map(|seed| crashes::Case::generate(seed).into_test()),
         );
         // There are few kinds of services.
-        trials.extend(seeds.clone().step_by(7).map(services::trial));
+        tests.extend(seeds.clone().step_by(7).map(services::test));
         cases = seeds.clone().map(|seed| Family::Store.case(seed)).collect();
         // These have parts of their own in `.ci/long`.
         if !pattern.as_str().is_empty() {
-            trials.extend(seeds.clone().map(|seed| sweep::Case::generate(seed).into_trial()));
+            tests.extend(seeds.clone().map(|seed| sweep::Case::generate(seed).into_test()));
             cases.extend(seeds.map(|seed| Family::Responses.case(seed)));
         }
     }
-    trials.retain(|trial| pattern.is_match(trial.name()));
+    tests.retain(|test| pattern.is_match(&test.name));
     cases.retain(|case| pattern.is_match(&case.to_string()));
     if !cases.is_empty() {
-        trials.push(Trial::test("campaign", move || match &*mode {
+        tests.push(test!("campaign", move || match &*mode {
             "simulated" => check(&cases, count, Mode::Simulated),
             "both" => compare_modes(&cases, count),
             _ => check(&cases, count, Mode::Processes),
         }));
     }
-    if trials.is_empty() {
+    if tests.is_empty() {
         return Err("no case is selected".into());
     }
-    Ok(trials)
+    Ok(tests)
 }

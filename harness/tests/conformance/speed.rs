@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use perjury_runtime::thread;
 
-use crate::os;
-use crate::random::{Random, Stream};
+use crate::conformance::os;
+use crate::conformance::random::{Random, Stream};
 
 /// Longer than the clients' timeout.
 const STALL_MS: u64 = 1_300;

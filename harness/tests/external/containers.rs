@@ -1,16 +1,17 @@
 //! Nodes behind `exec`, with a script in place of Docker and addresses on loopback. `.ci/hosts` tests SSH and partitions.
 
-use std::os::unix::fs::symlink;
+use super::system::{TEST, TRY, store};
+use crate::framework::{HARNESS, Outcome, Sandbox, USAGE};
 
-use libtest_mimic::Failed;
+tests! {
+    [Linux]: a_correct_store_passes, unsupported_faults_are_rejected;
+}
 
-use super::{expect, perjury, store_file, write};
-
-/// Passes standard input on only with `-i`, as Docker does. Only n1 lacks the program.
+/// Passes standard input on only with `-i`, as Docker does. Only n1 lacks the program, which leads the sandbox's `PATH`.
 const DOCKER: &str = r#"
 [ "$2" = -i ] || exit 1
 [ "$3" = n4 ] && { echo "No such container: $3" >&2; exit 1; }
-[ "$3" = n1 ] || PATH="$PWD:$PATH"
+[ "$3" = n1 ] && PATH=${PATH#*:}
 export TMPDIR="$PWD/remote tmp"
 shift 3
 printf 'a banner without an end of line'
@@ -26,60 +27,46 @@ file."conf/empty" = ""
 init = "test -s docker -a -f '{{ data }}/conf/empty'"
 "#;
 
-fn test(replaced: (&str, &str), options: &str) -> Result<(Option<i32>, String), Failed> {
-    run(
-        replaced,
-        &format!("test --system ./mykv.toml --rate 100 --seed 7 --time-limit 8s {options}"),
-    )
-}
-
 /// Runs a command on the store with one replacement in its system file, and checks that nothing is left on the hosts.
-fn run(replaced: (&str, &str), line: &str) -> Result<(Option<i32>, String), Failed> {
-    let temporary = tempfile::tempdir()?;
-    let folder = temporary.path();
-    std::fs::write(folder.join("docker"), DOCKER)?;
-    std::fs::create_dir(folder.join("remote tmp"))?;
-    symlink(env!("CARGO_BIN_EXE_perjury"), folder.join("perjury"))?;
-    let text = store_file("none")?
+fn run((old, new): (&str, &str), line: &str) -> Outcome {
+    let sandbox = Sandbox::new();
+    let remote = sandbox.path("remote tmp");
+    std::fs::create_dir(&remote).expect("a folder");
+    sandbox.write("docker", DOCKER);
+    store(&sandbox, "none")
         .replace("[node]\n", PLACEMENT)
-        .replace("{{ shared }}", &folder.display().to_string());
-    write(folder, &text.replacen(replaced.0, replaced.1, 1))?;
-    let found = perjury(folder, &line.split_whitespace().collect::<Vec<_>>())?;
-    match std::fs::read_dir(folder.join("remote tmp"))?.next() {
-        Some(left) => Err(format!("{left:?} was left behind: {}", found.1).into()),
-        None => Ok(found),
-    }
+        .replace("{{ shared }}", &sandbox.folder().to_string_lossy())
+        .replace(old, new);
+    let outcome = sandbox.run(line);
+    let left = remote.read_dir().expect("a folder").next();
+    assert!(left.is_none(), "{left:?} was left behind: {}", outcome.output);
+    outcome
 }
 
-pub fn passes() -> Result<(), Failed> {
-    expect(run(("", ""), "try ./mykv.toml")?, 0, &["no mistake found"])?;
-    expect(
-        test(("", ""), "--nemesis kill,pause --interval 1s")?,
-        0,
-        &["linearizable"],
-    )
+fn run_test(edit: (&str, &str), options: &str) -> Outcome {
+    run(edit, &format!("{TEST} --seed 7 --time-limit 8s {options}"))
 }
 
-pub fn refuses() -> Result<(), Failed> {
-    for (replaced, options, code, words) in [
-        (("", ""), "--nemesis packets-loss", 254, "streams, not packets"),
-        (("", ""), "--network namespaces", 254, "on other hosts"),
-        (("", ""), "--nodes 5", 254, "of the 5 nodes, but has 4"),
-        (("{{ data }}", "{{ shared }}"), "", 254, "no shared directory"),
-        (("{{ name }}", "{{ nmae }}"), "", 254, "mykv.toml:1: `exec`"),
-        (("[node]", "[node]\nhosts = [\"a\"]"), "", 254, "at the top"),
-        (("127.3.0.1", "a"), "", 254, "IPv4 addresses"),
-        (("[\"docker\"]", "[\"gone\"]"), "", 254, "`copy` lists gone"),
-        (("", ""), "--nodes 4", 255, "No such container: n4"),
-        (("127.3.0.2", "127.3.0.1"), "", 255, "the same address"),
-        (
-            ("start  = \"", "start = \"sh -c 'echo last words' "),
-            "",
-            255,
-            "last words",
-        ),
+fn a_correct_store_passes(_: &Sandbox) {
+    run(("", ""), TRY).expect(0, &["no mistake found"]);
+    run_test(("", ""), "--nemesis kill,pause --interval 1s").expect(0, &["linearizable"]);
+}
+
+fn unsupported_faults_are_rejected(_: &Sandbox) {
+    let exits = ("start  = \"", "start = \"sh -c 'echo last words' ");
+    for (edit, options, exit, message) in [
+        (("", ""), "--nemesis packets-loss", USAGE, "streams, not packets"),
+        (("", ""), "--network namespaces", USAGE, "on other hosts"),
+        (("", ""), "--nodes 5", USAGE, "of the 5 nodes, but has 4"),
+        (("{{ data }}", "{{ shared }}"), "", USAGE, "no shared directory"),
+        (("{{ name }}", "{{ nmae }}"), "", USAGE, "mykv.toml:1: `exec`"),
+        (("[node]", "[node]\nhosts = [\"a\"]"), "", USAGE, "at the top"),
+        (("127.3.0.1", "a"), "", USAGE, "IPv4 addresses"),
+        (("[\"docker\"]", "[\"gone\"]"), "", USAGE, "`copy` lists gone"),
+        (("", ""), "--nodes 4", HARNESS, "No such container: n4"),
+        (("127.3.0.2", "127.3.0.1"), "", HARNESS, "the same address"),
+        (exits, "", HARNESS, "last words"),
     ] {
-        expect(test(replaced, options)?, code, &[words])?;
+        run_test(edit, options).expect(exit, &[message]);
     }
-    Ok(())
 }

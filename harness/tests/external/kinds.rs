@@ -1,54 +1,43 @@
 //! Expectations about a stored verdict that do not depend on its wording.
 
-use std::path::Path;
-
-use libtest_mimic::Failed;
 use serde_json::Value as Json;
+
+use crate::framework::{Outcome, Sandbox};
+
+pub const VERDICT: &str = "results/runs/latest/verdict.json";
 
 /// Expects an exit code, and these kinds in the latest run's verdict: anomalies, system failures, gaps, harness errors and excuses
 /// as `verdict.json` names them, and findings such as `valid logs`.
 ///
 /// A busy machine makes a missed deadline unknown. That counts as exit code 1 if the excused failure has the expected kinds.
-pub fn expect_kinds(
-    folder: &Path,
-    (exit, output): (Option<i32>, String),
-    code: i32,
-    expected: &[&str],
-) -> Result<(), Failed> {
-    let stored = std::fs::read(folder.join("results/runs/latest/verdict.json")).map_err(|_| &output)?;
-    let verdict: Json = serde_json::from_slice(&stored)?;
-    let mut kinds = Vec::from_iter(items(&verdict["findings"]).map(name_finding));
-    kinds.extend(
-        items(&verdict["coverage"]["gap_kinds"])
-            .chain(items(&verdict["harness_error_kinds"]))
-            .map(text),
-    );
-    kinds.extend(
-        items(&verdict["anomalies"])
-            .chain(items(&verdict["system_failures"]))
-            .map(|one| text(&one["kind"])),
-    );
+#[track_caller]
+pub fn expect_kinds(sandbox: &Sandbox, outcome: Outcome, exit: i32, expected: &[&str]) {
+    let output = &outcome.output;
+    assert!(sandbox.path(VERDICT).exists(), "no verdict:\n{output}");
+    let verdict = sandbox.read_json(VERDICT);
+    let kind = |one: &Json| text(&one["kind"]);
+    let finding = |one: &Json| format!("{} {}", text(&one["verdict"]), text(&one["property"]));
+    let mut kinds = Vec::from_iter(items(&verdict["findings"]).map(finding));
+    kinds.extend(items(&verdict["coverage"]["gap_kinds"]).map(text));
+    kinds.extend(items(&verdict["harness_error_kinds"]).map(text));
+    kinds.extend(items(&verdict["anomalies"]).map(kind));
+    kinds.extend(items(&verdict["system_failures"]).map(kind));
     let mut is_overloaded = false;
     for excused in items(&verdict["excused"]) {
         kinds.push(text(&excused["excuse"]));
         if excused["excuse"] == "overload" {
             is_overloaded = true;
-            kinds.extend(
-                items(&excused["anomalies"])
-                    .chain(excused.get("failure"))
-                    .map(|one| text(&one["kind"])),
-            );
+            kinds.extend(items(&excused["anomalies"]).map(kind));
+            kinds.extend(excused.get("failure").map(kind));
         }
     }
-    let has_code = exit == Some(code) || is_overloaded && (exit, code) == (Some(2), 1);
-    if has_code
-        && expected
-            .iter()
-            .all(|kind| kinds.iter().any(|found| found == kind))
-    {
-        return Ok(());
+    for kind in expected {
+        let is_found = kinds.iter().any(|found| found == kind);
+        assert!(is_found, "no {kind:?} in {kinds:?}:\n{output}");
     }
-    Err(format!("expected exit {code} with {expected:?}, found {exit:?} with {kinds:?}:\n{output}").into())
+    if !(is_overloaded && (outcome.exit, exit) == (Some(2), 1)) {
+        outcome.expect(exit, &[]);
+    }
 }
 
 fn items(list: &Json) -> impl Iterator<Item = &Json> {
@@ -57,8 +46,4 @@ fn items(list: &Json) -> impl Iterator<Item = &Json> {
 
 fn text(value: &Json) -> String {
     value.as_str().unwrap_or_default().to_owned()
-}
-
-fn name_finding(finding: &Json) -> String {
-    format!("{} {}", text(&finding["verdict"]), text(&finding["property"]))
 }

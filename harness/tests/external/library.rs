@@ -4,60 +4,40 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpStream};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use libtest_mimic::{Failed, Trial};
 use perjury::checker::{Finding, History, Options};
 use perjury::{Client, ClientError, ErrorKind, Node, Operation, Response, Test, Value, Verdict, Workload};
 
-use crate::{expect, perjury, store_file, write};
+use super::system::{library_test, store};
+use crate::framework::{Sandbox, USAGE};
 
-pub fn trials() -> Vec<Trial> {
-    let mut trials = vec![
-        Trial::test("library: a violation panics with its evidence", violation),
-        Trial::test("library: concurrent tests do not share ports", concurrent),
-        Trial::test("library: a panic leaves no node running", panic_in_workload),
-        Trial::test(
-            "library: a client's mistake is an error, not a verdict",
-            mistakes_of_clients,
-        ),
-        Trial::test(
-            "library: many results of the wrong shape are not valid",
-            wrong_shapes,
-        ),
-        Trial::test("library: a client performs the operations of a model", own_model),
-        Trial::test("library: load options reach a client", load_options),
-        Trial::test("library: invalid options are usage errors", invalid_options),
-    ];
-    for workload in ["queue", "kafka", "kafka-txn", "watch", "lock", "unique-ids"] {
-        trials.push(Trial::test(
-            format!("library: a client runs {workload}"),
-            move || messaging(workload),
-        ));
-    }
-    trials
+tests! {
+    []: a_violation_panics_with_its_evidence, concurrent_tests_do_not_share_ports, a_panic_leaves_no_node_running,
+        a_client_bug_is_an_error_and_no_verdict, many_results_of_the_wrong_shape_are_not_valid,
+        a_client_performs_the_operations_of_a_model, load_options_reach_a_client, invalid_options_are_usage_errors;
+    ..["queue", "kafka", "kafka-txn", "watch", "lock", "unique-ids"].map(|workload| {
+        test!(format!("a_client_runs_{workload}"), move |sandbox: &Sandbox| run_broker(sandbox, workload))
+    });
 }
 
-fn test_of(folder: &Path, mistake: &str) -> Result<Test, Failed> {
-    write(folder, &store_file(mistake)?)?;
-    let test = Test::from_file(folder.join("mykv.toml"))?;
-    Ok(test
-        .store(folder.join("runs"))
-        .time_limit(Duration::from_secs(4))
-        .rate(100.0))
+fn test_of(sandbox: &Sandbox, bug: &str, seconds: u64) -> Test {
+    store(sandbox, bug);
+    let test = library_test(sandbox).rate(100.0);
+    test.time_limit(Duration::from_secs(seconds))
 }
 
-fn own_model() -> Result<(), Failed> {
-    const MODEL: &str = "[client]\ncreate = true\n[model.seats]\nstate.left = 2\n\
+#[track_caller]
+fn verdict_of(test: Test) -> Verdict {
+    test.run().expect("a report").verdict()
+}
+
+fn a_client_performs_the_operations_of_a_model(sandbox: &Sandbox) {
+    let model = "[model.seats]\nstate.left = 2\n\
         add = { args.n = [1], when = 'left >= n', then.left = 'left - n' }\nget.returns = 'left'";
-    let (folder, file) = (tempfile::tempdir()?, store_file("none")?);
-    write(
-        folder.path(),
-        &[file.split("[client]").next().unwrap_or_default(), MODEL].concat(),
-    )?;
+    store(sandbox, "none").client("create = true").append(model);
     for (has_race, verdict) in [(false, Verdict::Valid), (true, Verdict::Invalid)] {
         let shows = Arc::new(Mutex::new(Vec::<i64>::new()));
         let client = move |_: Node, operation: Operation| {
@@ -84,35 +64,22 @@ fn own_model() -> Result<(), Failed> {
             };
             async move { Ok(response) }
         };
-        let test = Test::from_file(folder.path().join("mykv.toml"))?.store(folder.path().join("runs"));
-        assert_eq!(
-            test.time_limit(Duration::from_secs(2))
-                .client(client)
-                .run()?
-                .verdict(),
-            verdict
-        );
+        let test = library_test(sandbox).time_limit(Duration::from_secs(2));
+        assert_eq!(verdict_of(test.client(client)), verdict);
     }
-    Ok(())
 }
 
-fn violation() -> Result<(), Failed> {
-    let folder = tempfile::tempdir()?;
-    let report = test_of(folder.path(), "reads-a-cache")?.seed(4711).run()?;
+fn a_violation_panics_with_its_evidence(sandbox: &Sandbox) {
+    let test = test_of(sandbox, "reads-a-cache", 4).seed(4711);
+    let report = test.run().expect("a report");
     let panic = catch_unwind(AssertUnwindSafe(|| report.assert_valid())).expect_err("a panic");
-    let message = panic.downcast_ref::<String>().ok_or("no message")?;
+    let message = panic.downcast_ref::<String>().expect("a message");
     for part in ["INVALID", "PERJURY_SEED=4711 cargo test", "report.html"] {
         assert!(message.contains(part), "{message}");
     }
     assert!(report.html_path().is_file());
-    expect(
-        perjury(
-            folder.path(),
-            &["check", &report.html_path().with_file_name("").to_string_lossy()],
-        )?,
-        1,
-        &[],
-    )
+    let run = report.html_path().with_file_name("");
+    sandbox.expect(&format!("check '{}'", run.display()), 1, &[]);
 }
 
 /// Registers in memory, and what their client has seen of the load.
@@ -161,23 +128,22 @@ impl Client for Registers {
     }
 }
 
-fn load_options() -> Result<(), Failed> {
-    let (folder, client) = (tempfile::tempdir()?, Registers::default());
+fn load_options_reach_a_client(sandbox: &Sandbox) {
+    let client = Registers::default();
     let seen = Arc::clone(&client.seen);
-    let test = || test_of(folder.path(), "none").map(|test| test.nodes(1).workload("cas").pipeline(3));
-    let loaded = test()?.value_size(1_000).deletes(20).bursts(true);
-    loaded.multiplexed_client(client).run()?.assert_valid();
-    assert_eq!(*seen.lock()?, ["delete", "full pipeline", "padding"].into());
+    let test = || test_of(sandbox, "none", 4).nodes(1).workload("cas").pipeline(3);
+    let loaded = test().value_size(1_000).deletes(20).bursts(true);
+    let report = loaded.multiplexed_client(client).run();
+    report.expect("a report").assert_valid();
+    let expected = BTreeSet::from(["delete", "full pipeline", "padding"]);
+    assert_eq!(*seen.lock().expect("no panic"), expected);
     for (test, message) in [
-        (test()?.client(Registers::default()), "multiplexed_client"),
-        (test()?.deletes(51), "expected 0.1% to 50%"),
+        (test().client(Registers::default()), "multiplexed_client"),
+        (test().deletes(51), "expected 0.1% to 50%"),
     ] {
-        assert!(
-            test.run().is_err_and(|error| error.to_string().contains(message)),
-            "{message}"
-        );
+        let error = test.run().expect_err(message);
+        assert!(error.to_string().contains(message), "{error}");
     }
-    Ok(())
 }
 
 /// A broker in memory. With `is_faulty`, it drops every tenth message, grants every lock and repeats IDs.
@@ -223,9 +189,9 @@ fn broker(
 }
 
 /// The client is the whole system here.
-fn messaging(workload: &str) -> Result<(), Failed> {
-    let run = |is_faulty: bool| -> Result<Verdict, Failed> {
-        let (folder, lists) = (tempfile::tempdir()?, Mutex::new(BTreeMap::new()));
+fn run_broker(sandbox: &Sandbox, workload: &str) {
+    for (is_faulty, verdict) in [(false, Verdict::Valid), (true, Verdict::Invalid)] {
+        let lists = Mutex::new(BTreeMap::new());
         let client = move |_: Node, operation: Operation| {
             let (f, key, value) = match operation {
                 Operation::Custom { name, key, value } => (name, key, value),
@@ -235,23 +201,15 @@ fn messaging(workload: &str) -> Result<(), Failed> {
             let mut lists = lists.lock().expect("no panic");
             std::future::ready(Ok(broker(&mut lists, is_faulty, &f, &key, &value)))
         };
-        let test = test_of(folder.path(), "none")?
-            .nodes(1)
-            .time_limit(Duration::from_secs(3));
-        Ok(test
-            .recovery_limit(Duration::from_secs(3))
-            .workload(workload)
-            .client(client)
-            .run()?
-            .verdict())
-    };
-    assert_eq!([run(false)?, run(true)?], [Verdict::Valid, Verdict::Invalid]);
-    Ok(())
+        let test = test_of(sandbox, "none", 3).nodes(1).workload(workload);
+        let test = test.recovery_limit(Duration::from_secs(3));
+        assert_eq!(verdict_of(test.client(client)), verdict);
+    }
 }
 
 /// Every other send returns no offset, which makes its outcome indeterminate.
-fn wrong_shapes() -> Result<(), Failed> {
-    let (folder, lists) = (tempfile::tempdir()?, Mutex::new(BTreeMap::new()));
+fn many_results_of_the_wrong_shape_are_not_valid(sandbox: &Sandbox) {
+    let lists = Mutex::new(BTreeMap::new());
     let client = move |_: Node, operation: Operation| {
         let Operation::Custom { name, key, value } = operation else {
             panic!("{operation:?}")
@@ -260,29 +218,21 @@ fn wrong_shapes() -> Result<(), Failed> {
         let is_wrong = name == "send" && matches!(value, Value::Int(message) if message % 2 == 0);
         std::future::ready(Ok(if is_wrong { Response::OK } else { response }))
     };
-    let test = test_of(folder.path(), "none")?
-        .nodes(1)
-        .time_limit(Duration::from_secs(2));
-    assert_eq!(
-        test.workload("kafka").client(client).run()?.verdict(),
-        Verdict::Unknown
-    );
-    Ok(())
+    let test = test_of(sandbox, "none", 2).nodes(1).workload("kafka");
+    assert_eq!(verdict_of(test.client(client)), Verdict::Unknown);
 }
 
-fn concurrent() -> Result<(), Failed> {
-    let run = || -> Result<Verdict, Failed> {
-        let folder = tempfile::tempdir()?;
-        Ok(test_of(folder.path(), "none")?.rate(50.0).run()?.verdict())
-    };
+/// Clusters with the same ports would fail to start, or serve each other's clients. On a busy machine, the verdict may be unknown.
+fn concurrent_tests_do_not_share_ports(_: &Sandbox) {
     std::thread::scope(|scope| {
-        for thread in [(); 4].map(|()| scope.spawn(run)) {
-            // Clusters with the same ports would fail to start, or serve each other's clients. On a busy machine, the verdict
-            // may be unknown.
-            assert_ne!(thread.join().expect("no panic")?, Verdict::Invalid);
+        for _ in 0..4 {
+            scope.spawn(|| {
+                let sandbox = Sandbox::new();
+                let test = test_of(&sandbox, "none", 4).rate(50.0);
+                assert_ne!(verdict_of(test), Verdict::Invalid);
+            });
         }
-        Ok(())
-    })
+    });
 }
 
 struct Panics;
@@ -297,8 +247,7 @@ impl Workload for Panics {
     }
 }
 
-fn panic_in_workload() -> Result<(), Failed> {
-    let folder = tempfile::tempdir()?;
+fn a_panic_leaves_no_node_running(sandbox: &Sandbox) {
     let addresses: Arc<Mutex<Vec<SocketAddr>>> = Arc::default();
     let seen = Arc::clone(&addresses);
     let client = move |node: Node, _| {
@@ -306,75 +255,51 @@ fn panic_in_workload() -> Result<(), Failed> {
         seen.lock().expect("a lock").push(node.address("http"));
         async { Ok(Response::Ok(Value::Nil)) }
     };
-    let test = test_of(folder.path(), "none")?
-        .client(client)
-        .custom_workload(Panics);
+    let test = test_of(sandbox, "none", 4).client(client).custom_workload(Panics);
     assert!(catch_unwind(AssertUnwindSafe(|| test.run())).is_err());
     let addresses = addresses.lock().expect("a lock");
     assert!(addresses.len() >= 3);
-    assert!(
-        addresses
-            .iter()
-            .all(|address| TcpStream::connect(address).is_err())
-    );
-    Ok(())
+    for address in addresses.iter() {
+        assert!(TcpStream::connect(address).is_err(), "{address}");
+    }
 }
 
-fn mistakes_of_clients() -> Result<(), Failed> {
-    let folder = tempfile::tempdir()?;
+fn a_client_bug_is_an_error_and_no_verdict(sandbox: &Sandbox) {
+    let test = || test_of(sandbox, "none", 4);
     let wrong_port = |node: Node, _| async move { Ok(Response::Failed(node.address("grpc").to_string())) };
-    let error = test_of(folder.path(), "none")?
-        .client(wrong_port)
-        .run()
-        .expect_err("an error");
+    let error = test().client(wrong_port).run().expect_err("an error");
     assert_eq!(error.kind(), ErrorKind::Harness);
     assert!(error.to_string().contains("has no port"), "{error}");
-    expect(
-        perjury(folder.path(), &["replay", "--store", "runs"])?,
-        254,
-        &["cargo test"],
-    )?;
+    sandbox.expect("replay --store runs", USAGE, &["cargo test"]);
 
     let wrong_response = |_, _| async { Ok(Response::Mismatch) };
-    let error = test_of(folder.path(), "none")?
-        .client(wrong_response)
-        .run()
-        .expect_err("an error");
+    let error = test().client(wrong_response).run().expect_err("an error");
     assert!(error.to_string().contains("Mismatch"), "{error}");
 
     // A client that cannot parse any response proves nothing about the system.
     let unparsed = |_, _| async { Err("invalid digit".into()) };
-    let test = test_of(folder.path(), "none")?
-        .client(unparsed)
-        .recovery_limit(Duration::from_secs(3));
-    assert!(
-        !test
-            .run()
-            .is_ok_and(|report| report.verdict() != Verdict::Unknown)
-    );
-    Ok(())
+    let test = test().client(unparsed).recovery_limit(Duration::from_secs(3));
+    if let Ok(report) = test.run() {
+        assert_eq!(report.verdict(), Verdict::Unknown);
+    }
 }
 
-fn invalid_options() -> Result<(), Failed> {
-    let folder = tempfile::tempdir()?;
-    let changes: [fn(Test) -> Test; 8] = [
-        |test| test.nemesis("earthquake"),
-        |test| test.workload("gardening"),
-        |test| test.expect("perfection"),
-        |test| test.set("unused", 1),
-        |test| test.nodes(0),
-        |test| test.nodes(99),
-        |test| test.concurrency(0),
-        |test| test.rate(f64::NAN),
-    ];
-    for change in changes {
-        let error = change(test_of(folder.path(), "none")?)
-            .run()
-            .expect_err("an error");
+fn invalid_options_are_usage_errors(sandbox: &Sandbox) {
+    let test = || test_of(sandbox, "none", 4);
+    for test in [
+        test().nemesis("earthquake"),
+        test().workload("gardening"),
+        test().expect("perfection"),
+        test().set("unused", 1),
+        test().nodes(0),
+        test().nodes(99),
+        test().concurrency(0),
+        test().rate(f64::NAN),
+    ] {
+        let error = test.run().expect_err("an error");
         assert_eq!(error.kind(), ErrorKind::Usage, "{error}");
     }
-    assert!(!folder.path().join("runs").exists());
+    assert!(!sandbox.path("runs").exists());
     let missing = Test::from_file("no/such.toml").expect_err("an error");
     assert_eq!(missing.kind(), ErrorKind::Usage);
-    Ok(())
 }

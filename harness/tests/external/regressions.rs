@@ -1,149 +1,90 @@
 //! Regression files, and `replay --set`.
 
-use std::path::Path;
+use perjury::{ErrorKind, Verdict};
+use serde_json::{Value as Json, json};
 
-use libtest_mimic::{Failed, Trial};
-use perjury::{ErrorKind, Test, Verdict};
-use serde_json::{Value, json};
+use super::system::{TEST, library_test, store};
+use crate::framework::plans::fault;
+use crate::framework::{Sandbox, USAGE};
 
-use super::{expect, perjury, store_file, write};
-
-pub fn trials() -> Vec<Trial> {
-    vec![
-        Trial::test(
-            "regress: a shrunk failure is portable, and passes after the fix",
-            proves_a_fix,
-        ),
-        Trial::test("regress: faults without effect are no evidence", no_evidence),
-        Trial::test("regress: the library runs a folder", library),
-        Trial::test("regress: replay applies a setting or rejects it", replay),
-    ]
+tests! {
+    []: a_shrunk_failure_is_portable_and_passes_after_the_fix, faults_without_effect_are_no_evidence,
+        the_library_runs_a_folder, replay_applies_a_setting_or_rejects_it;
 }
 
-fn run(folder: &Path, line: &str, code: i32, words: &[&str]) -> Result<(), Failed> {
-    expect(
-        perjury(folder, &line.split(' ').collect::<Vec<_>>())?,
-        code,
-        words,
-    )
-}
-
-/// A project whose store has the setting `bug`, with a file that pauses n1 this many times at once.
-fn project(pauses: u32) -> Result<tempfile::TempDir, Failed> {
-    let folder = tempfile::tempdir()?;
-    write(folder.path(), &store_file("{{ bug|default('none') }}")?)?;
-    let pause =
-        |id| json!({"at_ms": 1900, "id": id, "inject": {"kind": "pause", "target": {"nodes": ["n1"]}}});
+/// Writes a store that has the setting `bug`, and a regression file that pauses n1 this many times at once.
+fn write_project(sandbox: &Sandbox, pauses: u32) {
+    store(sandbox, "{{ bug|default('none') }}");
+    let pause = |id| json!({"at_ms": 1900, "id": id, "inject": fault("pause", "n1", json!({}))});
     let file = json!({
         "perjury_regression": 1, "failure": "node crashed", "reproduced": {"failures": 100, "runs": 100},
         "coverage": {"effective_faults": pauses, "allowed_gaps": ["no-failover"]},
         "target": {"external": {"system": "./mykv.toml"}},
         "options": {"workload": "register", "time_limit": "2s", "rate": 100},
-        "plan": {"steps": Value::from_iter((1..=pauses).map(pause))},
+        "plan": {"steps": Json::from_iter((1..=pauses).map(pause))},
     });
-    std::fs::create_dir(folder.path().join("bugs"))?;
-    std::fs::write(folder.path().join("bugs/a.json"), file.to_string())?;
-    Ok(folder)
+    sandbox.write("bugs/a.json", file.to_string());
 }
 
-fn proves_a_fix() -> Result<(), Failed> {
-    let (first, clone) = (tempfile::tempdir()?, tempfile::tempdir()?);
-    let (first, clone) = (first.path(), clone.path());
-    let system = |bug| {
-        Ok::<_, Failed>(
-            store_file(bug)?.replace("start  = \"", "start  = \"env T={{ api_token }} C={{ conf }} "),
-        )
-    };
-    write(first, &system("reads-a-cache")?)?;
-    let (here, token) = (
-        first.canonicalize()?.display().to_string(),
-        "--set api_token=hunter-2",
-    );
-    run(
-        first,
-        &format!(
-            "test --system {here}/mykv.toml -w register -t 3s --rate 100 --set conf={here}/conf {token}"
-        ),
-        1,
-        &[],
-    )?;
-    run(
-        first,
-        &format!("shrink --for 1s --jobs 2 --regression bugs/a.json {token}"),
-        0,
-        &["regression file: bugs/a.json"],
-    )?;
-    let text = std::fs::read_to_string(first.join("bugs/a.json"))?;
+fn real_path(sandbox: &Sandbox) -> String {
+    let folder = sandbox.folder().canonicalize().expect("a folder");
+    folder.display().to_string()
+}
+
+fn a_shrunk_failure_is_portable_and_passes_after_the_fix(first: &Sandbox) {
+    let variables = "T={{ api_token }} C={{ conf }}";
+    store(first, "reads-a-cache").env(variables);
+    let (here, token) = (real_path(first), "--set api_token=hunter-2");
+    let test = format!("test --system {here}/mykv.toml -w register -t 3s --rate 100 --set conf={here}/conf");
+    first.expect(&format!("{test} {token}"), 1, &[]);
+    let shrink = format!("shrink --for 1s --jobs 2 --regression bugs/a.json {token}");
+    first.expect(&shrink, 0, &["regression file: bugs/a.json"]);
+    let text = first.read("bugs/a.json");
     assert!(!text.contains(&here) && !text.contains("hunter"), "{text}");
 
-    std::fs::create_dir(clone.join("bugs"))?;
-    run(clone, "regress bugs", 254, &["no .json file"])?;
-    std::fs::write(clone.join("bugs/a.json"), text)?;
-    run(clone, "regress bugs", 254, &["cannot find the system file"])?;
-    write(clone, &system("reads-a-cache")?)?;
-    run(clone, "regress bugs", 254, &["--set api_token=VALUE"])?;
-    let conf = format!("conf={}/conf", clone.canonicalize()?.display());
-    run(clone, &format!("regress bugs {token}"), 1, &["recurred", &conf])?;
-    assert!(std::fs::read_to_string(clone.join("results/runs/regress/junit.xml"))?.contains("<failure"));
-    write(clone, &system("none")?)?;
-    run(
-        &clone.join("bugs"),
-        &format!("regress a.json --runs 1 {token}"),
-        0,
-        &["weak pass"],
-    )
+    let clone = Sandbox::new();
+    std::fs::create_dir(clone.path("bugs")).expect("a folder");
+    clone.expect("regress bugs", USAGE, &["no .json file"]);
+    clone.write("bugs/a.json", text);
+    clone.expect("regress bugs", USAGE, &["cannot find the system file"]);
+    store(&clone, "reads-a-cache").env(variables);
+    clone.expect("regress bugs", USAGE, &["--set api_token=VALUE"]);
+    let conf = format!("conf={}/conf", real_path(&clone));
+    clone.expect(&format!("regress bugs {token}"), 1, &["recurred", &conf]);
+    assert!(clone.read("results/runs/regress/junit.xml").contains("<failure"));
+    store(&clone, "none").env(variables);
+    let script = format!("cd bugs && perjury regress a.json --runs 1 {token}");
+    clone.shell(&script).expect(0, &["weak pass"]);
 }
 
-fn no_evidence() -> Result<(), Failed> {
-    // The second pause finds its node paused.
-    run(
-        project(2)?.path(),
-        "regress bugs --json",
-        2,
-        &["Only 1 fault", "\"passed\":0", "\"runs\":8"],
-    )
+/// The second pause finds its node paused.
+fn faults_without_effect_are_no_evidence(sandbox: &Sandbox) {
+    write_project(sandbox, 2);
+    let report = ["Only 1 fault", "\"passed\":0", "\"runs\":8"];
+    sandbox.expect("regress bugs --json", 2, &report);
 }
 
-fn library() -> Result<(), Failed> {
-    let folder = project(1)?;
-    let (folder, bugs) = (folder.path(), folder.path().join("bugs"));
-    let test = || Test::from_file(folder.join("mykv.toml")).map(|test| test.store(folder.join("runs")));
-    let fixed = test()?.regress(&bugs)?;
+fn the_library_runs_a_folder(sandbox: &Sandbox) {
+    write_project(sandbox, 1);
+    let (test, bugs) = (|| library_test(sandbox), sandbox.path("bugs"));
+    let fixed = test().regress(&bugs).expect("a report");
     fixed.assert_valid();
     assert!(fixed.to_string().contains("no violation in 2 runs"), "{fixed}");
-    let faulty = test()?.set("bug", "reads-a-cache").regress(&bugs)?;
+    let faulty = test().set("bug", "reads-a-cache").regress(&bugs);
+    let faulty = faulty.expect("a report");
     assert_eq!((faulty.verdict(), faulty.failures().len()), (Verdict::Invalid, 1));
     assert!(faulty.to_string().contains("a different failure"), "{faulty}");
-    let error = test()?
-        .workload("cas")
-        .regress(&bugs)
-        .expect_err("an unused option");
-    assert_eq!(error.kind(), ErrorKind::Usage);
-    Ok(())
+    let unused_option = test().workload("cas").regress(&bugs);
+    assert_eq!(unused_option.expect_err("an error").kind(), ErrorKind::Usage);
 }
 
-fn replay() -> Result<(), Failed> {
-    let folder = project(0)?;
-    let folder = folder.path();
-    run(
-        folder,
-        "test --system ./mykv.toml -w register -t 3s --rate 100",
-        0,
-        &[],
-    )?;
-    run(
-        folder,
-        "replay --set bgu=1 --nodes 5",
-        254,
-        &["no effect", "ignoring --nodes"],
-    )?;
-    run(folder, "replay bugs/a.json", 254, &["regress bugs/a.json"])?;
-    run(
-        folder,
-        "replay --set bug=reads-a-cache",
-        1,
-        &["--set bug=reads-a-cache"],
-    )?;
-    run(folder, "test --env sim -t 1s --seed 1", 0, &[])?;
-    run(folder, "replay --set a=1", 254, &["--set cannot change"])
+fn replay_applies_a_setting_or_rejects_it(sandbox: &Sandbox) {
+    write_project(sandbox, 0);
+    sandbox.expect(&format!("{TEST} -w register -t 3s"), 0, &[]);
+    let replay = |options: &str| sandbox.run(&format!("replay {options}"));
+    replay("--set bgu=1 --nodes 5").expect(USAGE, &["no effect", "ignoring --nodes"]);
+    replay("bugs/a.json").expect(USAGE, &["regress bugs/a.json"]);
+    replay("--set bug=reads-a-cache").expect(1, &["--set bug=reads-a-cache"]);
+    sandbox.expect("test --env sim -t 1s --seed 1", 0, &[]);
+    replay("--set a=1").expect(USAGE, &["--set cannot change"]);
 }

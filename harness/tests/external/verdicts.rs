@@ -1,45 +1,39 @@
 //! Verdicts that rest on the control node's own process, or on a driver's.
 
-use std::io::{BufRead, BufReader, Read};
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use libtest_mimic::{Failed, Trial};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
-use tempfile::TempDir;
+use nix::sys::signal::Signal;
 
 use super::kinds::expect_kinds;
-use super::{expect, perjury, write};
+use super::system::{System, TEST, idle_node, wrapped_store};
+use crate::framework::Sandbox;
 
-pub fn trials() -> Vec<Trial> {
-    let no_python = Command::new("python3").arg("--version").output().is_err();
-    let in_python = |name: &str, test: fn() -> Result<(), Failed>| {
-        Trial::test(format!("verdicts: {name}"), test).with_ignored_flag(no_python)
-    };
-    vec![
-        in_python("a stalled control node excuses a timeout", stalled),
-        in_python("a driver's failed assertion is a violation", asserting_driver),
-    ]
+tests! {
+    []: a_driver_that_stops_reading_is_no_violation;
+    [Python]: a_stalled_control_node_excuses_a_timeout, a_failed_assertion_in_a_driver_is_a_violation;
 }
 
-const TEST: &[&str] = &["test", "--system", "./mykv.toml", "--rate", "100", "--seed", "7"];
+fn a_driver_that_stops_reading_is_no_violation(sandbox: &Sandbox) {
+    let body = r#"[ $((n += 1)) -gt 20 ] && exec sleep 600; echo "{\"id\":$id,\"ok\":true,\"value\":$n}""#;
+    wrapped_store(sandbox, "").driver(&["generate"], body);
+    // Enough requests to fill its pipe.
+    let load = "--workload unique-ids --concurrency 1000 --rate 0";
+    let line = format!("test --system ./mykv.toml --time-limit 1s --recovery-limit 2s {load}");
+    expect_kinds(sandbox, sandbox.run(&line), 2, &["driver-timeout"]);
+}
 
-/// A folder with a one-node system whose driver is this Python function of `op` and the dictionary `state`.
-fn scripted(function: &str) -> Result<TempDir, Failed> {
-    let folder = tempfile::tempdir()?;
+/// A one-node system whose driver is this Python function of `op` and the dictionary `state`.
+fn scripted<'s>(sandbox: &'s Sandbox, function: &str) -> System<'s> {
     let driver = format!(
         "import json, sys, time\nstate = {{}}\ndef respond(op):\n{function}\ninput()\n\
          print(json.dumps({{'hello': 1, 'ops': ['read', 'write']}}), flush=True)\nfor line in sys.stdin:\n    op = json.loads(line)\n    \
          print(json.dumps({{'id': op['id'], **respond(op)}}), flush=True)\n"
     );
-    std::fs::write(folder.path().join("driver.py"), driver)?;
-    let file = "[node]\ncount = 1\nstart = 'sleep 600'\n[client]\ndriver = 'python3 driver.py'";
-    write(folder.path(), file)?;
-    Ok(folder)
+    sandbox.write("driver.py", driver);
+    idle_node(sandbox).client("driver = 'python3 driver.py'")
 }
 
-fn asserting_driver() -> Result<(), Failed> {
+fn a_failed_assertion_in_a_driver_is_a_violation(sandbox: &Sandbox) {
     let function = "    if op['f'] == 'write':
         state[op['key']] = op['value']
     return {'ok': True, 'value': state.get(op['key'])}
@@ -48,45 +42,22 @@ path = os.environ['ANTITHESIS_SDK_LOCAL_OUTPUT']
 print(f'Assertion output will be sent to: \"{path}\"\\n')
 fields = dict(assert_type='always', message='sorted', condition=False, hit=True, must_hit=True)
 print(json.dumps({'antithesis_assert': fields}), file=open(path, 'w'), flush=True)";
-    let folder = scripted(function)?;
-    let file = std::fs::read_to_string(folder.path().join("mykv.toml"))?;
-    write(
-        folder.path(),
-        &file.replace("[node]", "[node]\nassertions = true"),
-    )?;
-    let found = perjury(folder.path(), &[TEST, &["--time-limit", "2s"]].concat())?;
-    expect_kinds(folder.path(), found, 1, &["failed-assertion"])?;
-    expect(perjury(folder.path(), &["check", "results/runs/latest"])?, 1, &[])
+    scripted(sandbox, function).node("assertions = true");
+    let outcome = sandbox.run(&format!("{TEST} --seed 7 --time-limit 2s"));
+    expect_kinds(sandbox, outcome, 1, &["failed-assertion"]);
+    sandbox.expect("check results/runs/latest", 1, &[]);
 }
 
-fn stalled() -> Result<(), Failed> {
+fn a_stalled_control_node_excuses_a_timeout(sandbox: &Sandbox) {
     let dies_down = "    if time.time() > state.setdefault('end', time.time() + 1):
         return {'info': 'timeout'}
     return {'ok': True, 'value': None} if op['f'] == 'read' else {'info': 'timeout'}";
-    let folder = scripted(dies_down)?;
-    let mut control = Command::new(env!("CARGO_BIN_EXE_perjury"))
-        .args([TEST, &["--time-limit", "2s", "--recovery-limit", "3s"]].concat())
-        .current_dir(folder.path())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()?;
-    let mut progress = BufReader::new(control.stderr.take().ok_or("no stderr")?).lines();
-    progress.find(|line| line.as_ref().is_ok_and(|line| line.contains("waiting until")));
-    let pid = Pid::from_raw(control.id().cast_signed());
-    kill(pid, Signal::SIGSTOP)?;
+    scripted(sandbox, dies_down);
+    let control = sandbox.start(&format!("{TEST} --seed 7 --time-limit 2s --recovery-limit 3s"));
+    let control = control.until(|output| output.contains("waiting until"));
+    control.signal(Signal::SIGSTOP);
     std::thread::sleep(Duration::from_secs(4));
-    kill(pid, Signal::SIGCONT)?;
-    let mut output = String::new();
-    control
-        .stdout
-        .take()
-        .ok_or("no stdout")?
-        .read_to_string(&mut output)?;
-    expect_kinds(
-        folder.path(),
-        (control.wait()?.code(), output),
-        2,
-        &["overload", "unknown liveness"],
-    )?;
-    expect(perjury(folder.path(), &["check", "results/runs/latest"])?, 2, &[])
+    control.signal(Signal::SIGCONT);
+    expect_kinds(sandbox, control.wait(), 2, &["overload", "unknown liveness"]);
+    sandbox.expect("check results/runs/latest", 2, &[]);
 }

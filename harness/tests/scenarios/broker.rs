@@ -3,10 +3,10 @@
 
 use serde_json::json;
 
-use crate::needs::Need::{Fuse, Python};
-use crate::plans::{custom, external, fault, kill, once, plan};
-use crate::row::Expected::{self, Invalid, Valid};
-use crate::row::{Row, VALID};
+use crate::framework::needs::Need::{Fuse, Python};
+use crate::framework::plans::{custom, external, fault, kill, once, plan};
+use crate::framework::row::Expected::{self, Invalid, Valid};
+use crate::framework::row::{Row, VALID};
 
 /// Nodes that disagree about offsets cause either of these.
 const OFFSETS: &str = "inconsistent offset|duplicate";
@@ -39,6 +39,7 @@ fn broker(name: &str, expected: Expected, seconds: u32, arguments: &str) -> Row 
         seconds,
         &format!("{system} {arguments} {rate}"),
     )
+    .example("broker")
     .needs(Python)
 }
 

@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use crate::plans::{fault, once, partition, plan};
-use crate::row::Expected::Invalid;
-use crate::row::{Row, VALID};
+use crate::framework::plans::{fault, once, partition, plan};
+use crate::framework::row::Expected::Invalid;
+use crate::framework::row::{Row, VALID};
 use crate::size::size;
 
 pub fn rows() -> impl Iterator<Item = Row> {
@@ -40,18 +40,22 @@ fn correct_protocols() -> Vec<Row> {
 }
 
 #[rustfmt::skip]
-fn mutants() -> [Row; 3] {
+fn mutants() -> [Row; 5] {
     let mutant = |name: &str, kind, seconds, arguments: &str| {
         Row::new(&format!("mutant::{name}"), Invalid(kind), seconds, &format!("--mutant {name} {arguments}"))
     };
     let all_nodes = size("n1,n2,n3", "n1,n2,n3,n4,n5");
     let isolated_leader = plan([(2000, 5000, partition(json!({"alone": {"leader": {"otherwise": "n1"}}})))]);
+    let isolated_n1 = plan([(500, 3500, partition(json!({"alone": {"nodes": ["n1"]}})))]);
     [
         mutant("raft/ack-before-commit", "lost write", 6, &format!("-w set {}", cluster()))
             .nemesis("partition-leader,kill --interval 3s").plan(isolated_leader),
         mutant("raft/corruption-treated-as-end-of-log", "lost write|invariant", 4, &format!("-w set {}", cluster()))
             .nemesis("disk-flipped-bit --target majority").plan(once(fault("disk", all_nodes, json!({"defect": "flipped-bit"})))),
+        mutant("paxos/read-at-any-replica", "stale read", 4, &format!("--system paxos -w register {}", cluster()))
+            .nemesis("partition --interval 2s").plan(isolated_n1.clone()),
+        mutant("zab/prepares-on-committed-state", "incompatible order|lost|invariant", 3, "--system zab -w txn-append --nodes 3 --keys 1 --rate 200").nemesis("none"),
         mutant("nwr/sloppy-counts-hints", "^quorum evidence", 4, "--system nwr --nodes 5 --keys 10 --set hint-after-ms=20 --rate 50")
-            .nemesis("partition --interval 2s").plan(plan([(500, 3500, partition(json!({"alone": {"nodes": ["n1"]}})))])),
+            .nemesis("partition --interval 2s").plan(isolated_n1),
     ]
 }

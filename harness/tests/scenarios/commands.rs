@@ -1,81 +1,65 @@
-//! Scenarios for usage errors, `perjury try`, signals, and the scripts in `examples/shards`.
+//! Scenarios for `perjury try`, signals, and the scripts in `examples/shards`.
 
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use libtest_mimic::{Failed, Trial};
 use nix::sys::signal::Signal;
 
-use crate::needs::Need::{self, Parallel, Python};
-use crate::sandbox::{Outcome, Sandbox, example};
-use crate::scenario;
+use crate::framework::{Outcome, Sandbox, example};
 use crate::size::size;
 
 const CAMPAIGN: &str = "3 hunt --nodes 1 --nemesis none --runs 4 --seed 1";
 const MERGED: &str = "no violation in 4 runs";
 
-pub fn trials() -> Vec<Trial> {
-    vec![
-        exits("usage::wrong-flag", &[], "test --nemesys partition", 254),
-        exits("usage::wrong-nemesis", &[], "test --nemesis partitoin", 254),
-        exits("usage::missing-file", &[], "check nothing", 254),
-        exits("usage::help", &[], "--help", 0),
-        exits("broker::try", &[Python], "try broker.toml", 0),
-        exits("broker::try-roles", &[Python], "try roles.toml", 0),
-        scenario("signal::interrupted", &[], interrupted),
-        scenario("signal::killed", &[], killed),
-        scenario("shards::slurm", &[], slurm),
-        scenario("shards::parallel", &[Parallel], parallel),
-    ]
+tests! {
+    []: interrupted, killed, slurm;
+    [Python]: try_broker, try_roles;
+    [Parallel]: parallel;
 }
 
-fn exits(name: &str, needs: &[Need], arguments: &'static str, exit: i32) -> Trial {
-    scenario(name, needs, move |sandbox| {
-        sandbox.perjury(arguments)?.expect(exit, &[])
-    })
+fn try_broker(sandbox: &Sandbox) {
+    sandbox.copy_example("broker");
+    sandbox.expect("try broker.toml", 0, &[]);
 }
 
-fn interrupted(sandbox: &Sandbox) -> Result<(), Failed> {
-    signal_during(sandbox, "partition", Signal::SIGINT)?.expect(130, &[])
+fn try_roles(sandbox: &Sandbox) {
+    sandbox.copy_example("broker");
+    sandbox.expect("try roles.toml", 0, &[]);
+}
+
+fn interrupted(sandbox: &Sandbox) {
+    signal_during(sandbox, "partition", Signal::SIGINT).expect(130, &[]);
 }
 
 /// Even paused nodes end with the control node, and the history can still be checked.
-fn killed(sandbox: &Sandbox) -> Result<(), Failed> {
-    signal_during(sandbox, "pause", Signal::SIGKILL)?;
-    sandbox.expect_no_processes()?;
-    let history = history(sandbox).ok_or("the run has no history")?;
-    sandbox
-        .run(
-            sandbox
-                .command("perjury", "check --model cas-register")
-                .arg(history),
-        )?
-        .expect(0, &[])
+fn killed(sandbox: &Sandbox) {
+    signal_during(sandbox, "pause", Signal::SIGKILL);
+    sandbox.expect_no_processes();
+    sandbox.expect_no_temporary_files();
+    let history = history(sandbox).expect("the run has a history");
+    sandbox.expect(&format!("check --model cas-register {history:?}"), 0, &[]);
 }
 
 /// Signals the control node once its run has a history and the fault is active.
-fn signal_during(sandbox: &Sandbox, fault: &str, signal: Signal) -> Result<Outcome, Failed> {
+fn signal_during(sandbox: &Sandbox, fault: &str, signal: Signal) -> Outcome {
     let cluster = size("--nodes 3 --rate 25 --seed 1", "");
-    let arguments =
-        format!("test -n {fault} --interval 2s --time-limit 5m --store runs --name signal {cluster}");
-    let mut processes = Vec::new();
-    let outcome = sandbox.signal_when(&arguments, signal, || {
-        processes = sandbox.processes();
+    let line = format!("test -n {fault} --interval 2s --time-limit 5m --store runs --name signal {cluster}");
+    let test = sandbox.start(&line).until(|output| {
         let history = history(sandbox).and_then(|path| fs::read_to_string(path).ok());
-        let log = sandbox.log();
-        let count = |prefix| log.matches(&format!("{prefix} {fault} ")).count();
+        let count = |prefix| output.matches(&format!("{prefix} {fault} ")).count();
         history.is_some_and(|text| text.lines().count() >= size(50, 2000)) && count("s ") > count("healed:")
-    })?;
+    });
     // Otherwise the check for leftover processes would prove nothing.
+    let processes = sandbox.processes();
     for role in ["perjury node", "perjury guard"] {
-        let is_visible = processes.iter().any(|process| process.contains(role));
+        let is_visible = processes.iter().any(|(_, line)| line.contains(role));
         assert!(
             is_visible || !cfg!(target_os = "linux"),
             "no `{role}` in {processes:?}"
         );
     }
-    Ok(outcome)
+    test.stop(signal)
 }
 
 fn history(sandbox: &Sandbox) -> Option<PathBuf> {
@@ -89,19 +73,21 @@ fn find_in_subfolders(folder: &Path, name: &str) -> Option<PathBuf> {
         .find(|path| path.exists())
 }
 
-fn slurm(sandbox: &Sandbox) -> Result<(), Failed> {
-    let sbatch = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios/sbatch");
-    symlink(sbatch, sandbox.path("bin/sbatch"))?;
+fn run_campaign(sandbox: &Sandbox, script: &str) -> Outcome {
     sandbox
-        .run(&mut sandbox.command(example("shards/slurm.sh"), CAMPAIGN))?
-        .expect(0, &[])?;
-    let log = fs::read_to_string(find_in_subfolders(&sandbox.path("."), "merge.log").ok_or("no merge.log")?)?;
-    assert!(log.contains(MERGED), "{log}");
-    Ok(())
+        .spawn(&mut sandbox.command(example(script), CAMPAIGN))
+        .wait()
 }
 
-fn parallel(sandbox: &Sandbox) -> Result<(), Failed> {
-    sandbox
-        .run(&mut sandbox.command(example("shards/parallel.sh"), CAMPAIGN))?
-        .expect(0, &[MERGED])
+fn slurm(sandbox: &Sandbox) {
+    let sbatch = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios/sbatch");
+    symlink(sbatch, sandbox.path("../bin/sbatch")).expect("a link");
+    run_campaign(sandbox, "shards/slurm.sh").expect(0, &[]);
+    let log = find_in_subfolders(&sandbox.folder(), "merge.log").expect("a log");
+    let log = fs::read_to_string(log).expect("a log");
+    assert!(log.contains(MERGED), "{log}");
+}
+
+fn parallel(sandbox: &Sandbox) {
+    run_campaign(sandbox, "shards/parallel.sh").expect(0, &[MERGED]);
 }

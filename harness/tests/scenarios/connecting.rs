@@ -1,14 +1,6 @@
 //! Scenarios for services as they really run: already started, behind a login, or with host names.
 
-use std::fs::{self, File};
-use std::process::Child;
-
-use libtest_mimic::{Failed, Trial};
-use perjury_verdict::exit;
-
-use crate::needs::Need::{Namespaces, Python};
-use crate::sandbox::{Sandbox, eventually};
-use crate::scenario;
+use crate::framework::{HARNESS, Running, Sandbox, USAGE};
 
 const SHOP: &str = r#"
 [model.seats]
@@ -32,141 +24,108 @@ free    = ["GET /free/{{ id }}", '''text|regex('(\d+) free')''']
 "#;
 
 const TEST: &str = "test --system shop.toml --seed 1 -t 3s --rate 60 --request-timeout 5s --store runs";
-const USAGE: i32 = exit::USAGE as i32;
-const HARNESS: i32 = exit::HARNESS as i32;
 
-pub fn trials() -> Vec<Trial> {
-    vec![
-        scenario("connecting::running-service", &[Python], running_service),
-        scenario("connecting::shrink-and-regress", &[Python], shrink_and_regress),
-        scenario("connecting::mistakes", &[Python], mistakes),
-        scenario("connecting::dead-thread", &[Python], dead_thread),
-        scenario("connecting::cookies", &[Python], cookies),
-        scenario("connecting::redirect-to-login", &[Python], redirect_to_login),
-        scenario("connecting::login-requests", &[Python], login_requests),
-        scenario("connecting::login-credentials", &[Python], login_credentials),
-        scenario("connecting::host-names", &[Python, Namespaces], host_names),
-    ]
+tests! {
+    [Python]: running_service, shrink_and_regress, mistakes, dead_thread, cookies, redirect_to_login, login_requests, login_credentials;
+    [Python, Namespaces]: host_names;
 }
 
-/// The shop, started outside Perjury.
-struct Shop(Child);
-
-impl Shop {
-    /// Also writes `shop.toml` for it, with further lines.
-    fn start(sandbox: &Sandbox, bug: &str, lines: &str) -> Result<Self, Failed> {
-        fs::write(sandbox.path("shop.py"), include_str!("shop.py"))?;
-        let log = sandbox.path("shop.log");
-        let mut command = sandbox.command("python3", &format!("shop.py 0 {bug}"));
-        let shop = Shop(command.stdout(File::create(&log)?).spawn()?);
-        let port = || {
-            Some(
-                fs::read_to_string(&log)
-                    .ok()?
-                    .split_once('\n')?
-                    .0
-                    .strip_prefix("port ")?
-                    .to_owned(),
+/// Starts the shop outside Perjury, and writes `shop.toml` for it, with further lines.
+fn start_shop(sandbox: &Sandbox, bug: &str, lines: &str) -> Running {
+    sandbox.write("shop.py", include_str!("shop.py"));
+    let shop = sandbox.spawn(&mut sandbox.command("python3", &format!("shop.py 0 {bug}")));
+    shop.until(|output| {
+        let port = output
+            .split_once("port ")
+            .and_then(|(_, rest)| rest.split_once('\n'));
+        port.inspect(|(port, _)| {
+            sandbox.write(
+                "shop.toml",
+                format!("{SHOP}url = 'http://localhost:{port}'\n{lines}"),
             )
-        };
-        eventually(30, || port().is_some());
-        let url = format!(
-            "url = 'http://localhost:{}'",
-            port().ok_or("the shop did not start")?
-        );
-        fs::write(sandbox.path("shop.toml"), format!("{SHOP}{url}\n{lines}"))?;
-        Ok(shop)
-    }
+        })
+        .is_some()
+    })
 }
 
-impl Drop for Shop {
-    fn drop(&mut self) {
-        let _ = (self.0.kill(), self.0.wait());
-    }
-}
-
-fn running_service(sandbox: &Sandbox) -> Result<(), Failed> {
-    let _shop = Shop::start(sandbox, "", "")?;
+fn running_service(sandbox: &Sandbox) {
+    let _shop = start_shop(sandbox, "", "");
     let notice = "about to write to the running service at http://localhost";
-    sandbox
-        .perjury("try shop.toml")?
-        .expect(0, &[notice, "--nemesis lost-response"])?;
+    sandbox.expect_match("try shop.toml", 0, &[notice, "--nemesis lost-response"]);
     // The same seed has the same keys, which must not meet.
     sandbox.edit(
         "shop.toml",
         r"\{\{ request_id \}\}(.*)request_id",
         "{{ key }}${1}key",
-    )?;
+    );
     for nemesis in ["forget", "lost-response"] {
-        sandbox
-            .perjury(&format!("{TEST} --nemesis {nemesis} --interval 700ms"))?
-            .expect(0, &[notice])?;
+        sandbox.expect_match(
+            &format!("{TEST} --nemesis {nemesis} --interval 700ms"),
+            0,
+            &[notice],
+        );
     }
-    sandbox
-        .perjury("hunt shop.toml --runs 2 --seed 1 -t 3s --rate 60 --request-timeout 5s --store runs")?
-        .expect(0, &["faults: lost-response, forget\n"])?;
-    sandbox
-        .perjury(&format!("{TEST} --nemesis kill"))?
-        .expect(USAGE, &[r"has no \[node\]"])?;
-    sandbox.edit("shop.toml", "localhost", "shop.invalid")?;
-    sandbox
-        .perjury(TEST)?
-        .expect(USAGE, &["PERJURY_ALLOW_HOST=shop.invalid"])
+    sandbox.expect_match(
+        "hunt shop.toml --runs 2 --seed 1 -t 3s --rate 60 --request-timeout 5s --store runs",
+        0,
+        &["faults: lost-response, forget\n"],
+    );
+    sandbox.expect_match(&format!("{TEST} --nemesis kill"), USAGE, &[r"has no \[node\]"]);
+    sandbox.edit("shop.toml", "localhost", "shop.invalid");
+    sandbox.expect_match(TEST, USAGE, &["PERJURY_ALLOW_HOST=shop.invalid"]);
 }
 
-fn shrink_and_regress(sandbox: &Sandbox) -> Result<(), Failed> {
-    let racing = Shop::start(sandbox, "race", "")?;
-    sandbox.perjury(TEST)?.expect(1, &[r"buy\(order="])?;
-    sandbox
-        .perjury("shrink --store runs --regression race.json --for 2m")?
-        .expect(0, &["about to write"])?;
+fn shrink_and_regress(sandbox: &Sandbox) {
+    let racing = start_shop(sandbox, "race", "");
+    sandbox.expect_match(TEST, 1, &[r"buy\(order="]);
+    sandbox.expect(
+        "shrink --store runs --regression race.json --for 2m",
+        0,
+        &["about to write"],
+    );
     drop(racing);
-    let _fixed = Shop::start(sandbox, "", "")?;
-    sandbox
-        .perjury("regress race.json --runs 1")?
-        .expect(0, &["about to write"])
+    let _fixed = start_shop(sandbox, "", "");
+    sandbox.expect("regress race.json --runs 1", 0, &["about to write"]);
 }
 
-fn mistakes(sandbox: &Sandbox) -> Result<(), Failed> {
-    let start = |lines| Shop::start(sandbox, "", lines);
-    let shop = start(r#"headers.X-Name = "a\u0001""#)?;
-    sandbox
-        .perjury(TEST)?
-        .expect(HARNESS, &["shop.toml:12: `login` cannot be sent: .*x-name"])?;
+fn mistakes(sandbox: &Sandbox) {
+    let start = |lines| start_shop(sandbox, "", lines);
+    let shop = start(r#"headers.X-Name = "a\u0001""#);
+    sandbox.expect_match(TEST, HARNESS, &["shop.toml:12: `login` cannot be sent: .*x-name"]);
     drop(shop);
-    let shop = start("")?;
-    sandbox.edit("shop.toml", "a&b", "nobody")?;
-    sandbox
-        .perjury(TEST)?
-        .expect(HARNESS, &["shop.toml:13: `login` keeps failing: 403 wrong token"])?;
-    sandbox.edit("shop.toml", "nobody", "unknown")?;
-    sandbox
-        .perjury(TEST)?
-        .expect(HARNESS, &["shop.toml:12: `login` keeps failing: .*redirected"])?;
-    let logins = fs::read_to_string(sandbox.path("shop.log"))?
-        .matches("POST /login")
-        .count();
+    let mut shop = start("");
+    sandbox.edit("shop.toml", "a&b", "nobody");
+    sandbox.expect_match(
+        TEST,
+        HARNESS,
+        &["shop.toml:13: `login` keeps failing: 403 wrong token"],
+    );
+    sandbox.edit("shop.toml", "nobody", "unknown");
+    sandbox.expect_match(
+        TEST,
+        HARNESS,
+        &["shop.toml:12: `login` keeps failing: .*redirected"],
+    );
+    let logins = shop.outcome().stdout.matches("POST /login").count();
     assert!(logins < 50, "{logins}");
     drop(shop);
-    drop(start("[node]\nstart = 'true'\ninit = '''\necho a\necho b'''")?);
-    sandbox.edit("shop.toml", "POST /forget", "true")?;
-    sandbox.perjury(TEST)?.expect(USAGE, &["`init` is one command"])
+    drop(start("[node]\nstart = 'true'\ninit = '''\necho a\necho b'''"));
+    sandbox.edit("shop.toml", "POST /forget", "true");
+    sandbox.expect(TEST, USAGE, &["`init` is one command"]);
 }
 
-fn dead_thread(sandbox: &Sandbox) -> Result<(), Failed> {
+fn dead_thread(sandbox: &Sandbox) {
     let program = "import threading, time\nthreading.Thread(target=lambda: 1 / 0).start()\nwhile not time.sleep(0.05): print('tick', flush=True)";
-    fs::write(sandbox.path("node.py"), program)?;
+    sandbox.write("node.py", program);
     let file = "[node]\ncount = 1\nstart = 'python3 node.py {{ http.port }}'\nstart_timeout = '5s'\n\
         [client]\nread = 'GET /{{ key }}'\nwrite = 'PUT /{{ key }} {{ value }}'";
-    fs::write(sandbox.path("shop.toml"), file)?;
-    sandbox
-        .perjury("try shop.toml")?
-        .expect(USAGE, &["ZeroDivisionError"])
+    sandbox.write("shop.toml", file);
+    sandbox.expect("try shop.toml", USAGE, &["ZeroDivisionError"]);
 }
 
 /// Writes a file for the notes, with further steps of its login.
-fn describe_notes(sandbox: &Sandbox, steps: &str) -> Result<(), Failed> {
-    fs::write(sandbox.path("notes.py"), include_str!("notes.py"))?;
+fn describe_notes(sandbox: &Sandbox, steps: &str) {
+    sandbox.write("notes.py", include_str!("notes.py"));
     let file = r#"
         [node]
         count = 1
@@ -178,47 +137,37 @@ fn describe_notes(sandbox: &Sandbox, steps: &str) -> Result<(), Failed> {
         read = "GET /notes/{{ key }}"
         write = { request = "POST /notes/{{ key }}", form.text = "{{ value }}", ok = "status == 302" }
     "#;
-    Ok(fs::write(
-        sandbox.path("shop.toml"),
-        file.replace("STEPS", steps),
-    )?)
+    sandbox.write("shop.toml", file.replace("STEPS", steps));
 }
 
-fn redirect_to_login(sandbox: &Sandbox) -> Result<(), Failed> {
-    describe_notes(sandbox, "")?;
-    sandbox
-        .perjury(TEST)?
-        .expect(2, &["unusual .*302 to /login", "headers.location"])?;
-    sandbox.edit("shop.toml", "302", "302 and 'login' not in headers.location")?;
-    sandbox.perjury(TEST)?.expect(0, &[])
+fn redirect_to_login(sandbox: &Sandbox) {
+    describe_notes(sandbox, "");
+    sandbox.expect_match(TEST, 2, &["unusual .*302 to /login", "headers.location"]);
+    sandbox.edit("shop.toml", "302", "302 and 'login' not in headers.location");
+    sandbox.expect(TEST, 0, &[]);
 }
 
-fn login_requests(sandbox: &Sandbox) -> Result<(), Failed> {
+fn login_requests(sandbox: &Sandbox) {
     let steps = r#""POST /strict?next=http://a/&t={{ 'a%2Bb c'|urldecode|urlencode }}", { request = "POST /tags", form.tag = ["a", "b"] }"#;
-    describe_notes(sandbox, steps)?;
-    sandbox.edit("shop.toml", "302", "302 and 'login' not in headers.location")?;
-    sandbox.perjury(TEST)?.expect(0, &[])
+    describe_notes(sandbox, steps);
+    sandbox.edit("shop.toml", "302", "302 and 'login' not in headers.location");
+    sandbox.expect(TEST, 0, &[]);
 }
 
-fn login_credentials(sandbox: &Sandbox) -> Result<(), Failed> {
-    describe_notes(sandbox, r#"{ request = "POST /away", form.id = "{{ id }}" }"#)?;
-    sandbox
-        .perjury(TEST)?
-        .expect(HARNESS, &["may not see the request's credentials"])?;
-    describe_notes(sandbox, "")?;
-    sandbox.edit("shop.toml", "json.access_token", "json.typo")?;
-    sandbox
-        .perjury(TEST)?
-        .expect(HARNESS, &["no value for id .*access_token"])?;
+fn login_credentials(sandbox: &Sandbox) {
+    describe_notes(sandbox, r#"{ request = "POST /away", form.id = "{{ id }}" }"#);
+    sandbox.expect(TEST, HARNESS, &["may not see the request's credentials"]);
+    describe_notes(sandbox, "");
+    sandbox.edit("shop.toml", "json.access_token", "json.typo");
+    sandbox.expect_match(TEST, HARNESS, &["no value for id .*access_token"]);
     for name in ["test.json", "verdict.json", "observations.json", "report.html"] {
-        let text = fs::read_to_string(sandbox.path(&format!("runs/latest/{name}")))?;
+        let text = sandbox.read(&format!("runs/latest/{name}"));
         assert!(!text.contains("secret-") && !text.contains("hunter-22"), "{name}");
     }
-    Ok(())
 }
 
-fn cookies(sandbox: &Sandbox) -> Result<(), Failed> {
-    fs::write(sandbox.path("shop.py"), include_str!("shop.py"))?;
+fn cookies(sandbox: &Sandbox) {
+    sandbox.write("shop.py", include_str!("shop.py"));
     let file = r#"
         [node]
         count = 1
@@ -236,36 +185,34 @@ fn cookies(sandbox: &Sandbox) -> Result<(), Failed> {
         create = "MKCOL /new/{{ key }}"
         free = ["GET /free/{{ key }}", "text|regex('([0-9]+) free')"]
     "#;
-    fs::write(sandbox.path("shop.toml"), file)?;
-    sandbox.perjury(TEST)?.expect(0, &[])?;
-    let log = fs::read_to_string(sandbox.path("runs/latest/nodes/n1.log"))?;
+    sandbox.write("shop.toml", file);
+    sandbox.expect(TEST, 0, &[]);
+    let log = sandbox.read("runs/latest/nodes/n1.log");
     assert!(
         log.contains("'lang': 'en'") && !log.contains("secret-") && !log.contains("guest"),
         "{log}"
     );
-    fs::write(
-        sandbox.path("shop.toml"),
-        format!("{file}headers.Cookie = 'own=1'"),
-    )?;
-    sandbox.edit("shop.toml", "count = 1", "count = 1\nstart_timeout = '5s'")?;
-    sandbox.perjury(TEST)?.expect(HARNESS, &["403 wrong token"])
+    sandbox.write("shop.toml", format!("{file}headers.Cookie = 'own=1'"));
+    sandbox.edit("shop.toml", "count = 1", "count = 1\nstart_timeout = '5s'");
+    sandbox.expect(TEST, HARNESS, &["403 wrong token"]);
 }
 
-fn host_names(sandbox: &Sandbox) -> Result<(), Failed> {
+fn host_names(sandbox: &Sandbox) {
+    sandbox.copy_example("store");
     let keys = r#"[node]
         hostname = "node{{ index }} alias{{ index }}"
         ports.http = 8080
         failover = "never"
         init = '''python3 -c "from socket import *; assert gethostname() == 'node{{ index }}'; gethostbyname('ALIAS3')"'''"#;
-    sandbox.edit("store.toml", r"\[node\]", keys)?;
+    sandbox.edit("store.toml", r"\[node\]", keys);
     sandbox.edit(
         "store.toml",
         "--me .* --data",
         "--me node{{ index }}:8080 --peers node1:8080,node2:8080,node3:8080 --data",
-    )?;
-    sandbox
-        .perjury(
-            "test --system store.toml --seed 1 --request-timeout 5s -t 8s --nemesis partition --interval 1s",
-        )?
-        .expect(0, &["links affected: [1-9]"])
+    );
+    sandbox.expect_match(
+        "test --system store.toml --seed 1 --request-timeout 5s -t 8s --nemesis partition --interval 1s",
+        0,
+        &["links affected: [1-9]"],
+    );
 }

@@ -3,10 +3,10 @@
 use perjury_workloads::GapKind;
 use serde_json::json;
 
-use crate::needs::Need::{Fuse, Ptrace, Python};
-use crate::plans::{custom, external, failpoint, fault, once, plan};
-use crate::row::Expected::{self, Invalid, Unknown};
-use crate::row::{Row, VALID};
+use crate::framework::needs::Need::{Fuse, Ptrace, Python};
+use crate::framework::plans::{custom, external, failpoint, fault, once, plan};
+use crate::framework::row::Expected::{self, Invalid, Unknown};
+use crate::framework::row::{Row, VALID};
 
 pub fn rows() -> impl Iterator<Item = Row> {
     let special = [
@@ -23,6 +23,7 @@ pub fn rows() -> impl Iterator<Item = Row> {
         .chain(lost_entries())
         .chain(each_power_failure())
         .chain(shared_disk())
+        .map(|row| row.example("failpoints"))
 }
 
 fn ledger(name: &str, expected: Expected, seconds: u32, options: &str) -> Row {
@@ -143,7 +144,7 @@ fn undo_during_a_slow_restart() -> Row {
 fn shared_disk() -> [Row; 4] {
     let row = |name: &str, expected, seconds, options: &str| {
         let arguments = format!("--system sqlite.toml --nodes 2 --rate 50 --set checkpointers=0 {options}");
-        Row::new(&format!("failpoints::shared-disk::{name}"), expected, seconds, &arguments).needs(Python)
+        Row::new(&format!("failpoints::shared-disk::{name}"), expected, seconds, &arguments).example("sqlite").needs(Python)
     };
     let after_wal_write = json!({"failpoint": {"effect": "file-power-failure", "at": ["after write db-wal"]}});
     let power_failure = |nodes| fault("kill", nodes, json!({"crash": "lose-unsynced"}));

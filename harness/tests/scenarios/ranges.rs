@@ -1,80 +1,58 @@
 //! Scenarios for the workloads `table` and `txn-scan`, on SQLite behind the host in `examples/embedded-sql`.
 
-use std::fs;
-
-use libtest_mimic::{Failed, Trial};
 use serde_json::json;
 
-use crate::needs::Need::{Fuse, Python};
-use crate::sandbox::{Sandbox, example};
-use crate::scenario;
+use crate::framework::{Sandbox, USAGE};
 
 const TEST: &str = "test --system sqlite.toml --nodes 1 --seed 1 --request-timeout 5s --store runs";
-const USAGE: i32 = 254;
 
-pub fn trials() -> Vec<Trial> {
-    vec![
-        scenario("ranges::table", &[Python], table),
-        scenario("ranges::auto-vacuum", &[Python], auto_vacuum),
-        scenario("ranges::restart", &[Python], restart),
-        scenario("ranges::crash-states", &[Python, Fuse], crash_states),
-        scenario("ranges::transactions", &[Python], transactions),
-        scenario("ranges::declarations", &[Python], declarations),
-        scenario("ranges::own-names", &[Python], own_names),
-    ]
-}
-
-fn prepare(sandbox: &Sandbox) -> Result<(), Failed> {
-    for name in ["host.py", "sessions.py", "sqlite.toml"] {
-        fs::copy(example("embedded-sql").join(name), sandbox.path(name))?;
-    }
-    Ok(())
+tests! {
+    [Python]: table, auto_vacuum, restart, transactions, declarations, own_names;
+    [Python, Fuse]: crash_states;
 }
 
 /// Runs a test, and checks a copy of its history.
-fn test(sandbox: &Sandbox, options: &str, code: i32, patterns: &[&str]) -> Result<(), Failed> {
-    sandbox
-        .perjury(&format!("{TEST} {options}"))?
-        .expect(code, patterns)?;
-    fs::copy(
-        sandbox.path("runs/latest/history.jsonl"),
-        sandbox.path("copy.jsonl"),
-    )?;
-    sandbox.perjury("check copy.jsonl")?.expect(code, &[])
+fn test(sandbox: &Sandbox, options: &str, code: i32, patterns: &[&str]) {
+    sandbox.expect_match(&format!("{TEST} {options}"), code, patterns);
+    sandbox.check_copy(code);
 }
 
-fn table(sandbox: &Sandbox) -> Result<(), Failed> {
-    prepare(sandbox)?;
+fn table(sandbox: &Sandbox) {
+    sandbox.copy_example("embedded-sql");
     sandbox.edit(
         "sessions.py",
         r"execute\(sql\).fetchall",
         r#"execute(sql.replace("k DESC", "k")).fetchall"#,
-    )?;
-    test(sandbox, "-w table -t 5s", 1, &["CREATE TABLE t "])?;
-    sandbox
-        .perjury("shrink --store runs --regression bug.json --jobs 2")?
-        .expect(0, &["a program of [3-6] steps", "k DESC"])?;
-    sandbox.perjury("regress bug.json")?.expect(1, &[])?;
-    prepare(sandbox)?;
-    sandbox.perjury("regress bug.json --runs 1")?.expect(0, &[])
+    );
+    test(sandbox, "-w table -t 5s", 1, &["CREATE TABLE t "]);
+    sandbox.expect_match(
+        "shrink --store runs --regression bug.json --jobs 2",
+        0,
+        &["a program of [3-6] steps", "k DESC"],
+    );
+    sandbox.expect("regress bug.json", 1, &[]);
+    sandbox.copy_example("embedded-sql");
+    sandbox.expect("regress bug.json --runs 1", 0, &[]);
 }
 
 /// A new connection must not wait for the lock of a transaction that only a later step ends.
-fn auto_vacuum(sandbox: &Sandbox) -> Result<(), Failed> {
-    prepare(sandbox)?;
+fn auto_vacuum(sandbox: &Sandbox) {
+    sandbox.copy_example("embedded-sql");
     test(sandbox, "-w table -t 4s --set auto_vacuum=full", 0, &[])
 }
 
-fn restart(sandbox: &Sandbox) -> Result<(), Failed> {
-    prepare(sandbox)?;
+fn restart(sandbox: &Sandbox) {
+    sandbox.copy_example("embedded-sql");
     sandbox.edit(
         "sqlite.toml",
         r"(?s)txn = .*",
         "table = 'POST /table {{ step|tojson }}'\n[table]\nsql = true\nsupports = ['restart']",
-    )?;
-    sandbox
-        .perjury("try sqlite.toml --nodes 1")?
-        .expect(0, &["`table` on n1, which was killed"])?;
+    );
+    sandbox.expect(
+        "try sqlite.toml --nodes 1",
+        0,
+        &["`table` on n1, which was killed"],
+    );
     let program = json!([
         {"f": "create", "text": "CREATE TABLE $TABLE (k INT, g INT, v INT, p TEXT)"},
         {"f": "insert", "rows": [[1, 0, 1]]},
@@ -82,17 +60,14 @@ fn restart(sandbox: &Sandbox) -> Result<(), Failed> {
         {"f": "restart"},
         {"f": "select"},
     ]);
-    fs::write(
-        sandbox.path("plan.json"),
-        json!({"steps": [], "program": program}).to_string(),
-    )?;
-    test(sandbox, "-w table -t 5s --plan plan.json", 0, &[])?;
+    sandbox.write("plan.json", json!({"steps": [], "program": program}).to_string());
+    test(sandbox, "-w table -t 5s --plan plan.json", 0, &[]);
     // A process hides all rows until it has created a table.
     sandbox.edit(
         "sessions.py",
         "return rows",
         "self.is_warm = getattr(self, 'is_warm', False) or f == 'create'; return rows * self.is_warm",
-    )?;
+    );
     test(
         sandbox,
         "-w table -t 8s --plan plan.json",
@@ -101,23 +76,23 @@ fn restart(sandbox: &Sandbox) -> Result<(), Failed> {
     )
 }
 
-fn crash_states(sandbox: &Sandbox) -> Result<(), Failed> {
-    prepare(sandbox)?;
-    test(sandbox, "-w table -t 2s --crash-states 10s", 0, &[])?;
-    sandbox.edit("sqlite.toml", r#""synchronous=EXTRA"#, r#""synchronous=OFF"#)?;
-    sandbox
-        .perjury(&format!(
-            "{TEST} -w table -t 2s --crash-states 60s --recovery-limit 3s"
-        ))?
-        .expect(1, &[])
+fn crash_states(sandbox: &Sandbox) {
+    sandbox.copy_example("embedded-sql");
+    test(sandbox, "-w table -t 2s --crash-states 10s", 0, &[]);
+    sandbox.edit("sqlite.toml", r#""synchronous=EXTRA"#, r#""synchronous=OFF"#);
+    sandbox.expect(
+        &format!("{TEST} -w table -t 2s --crash-states 60s --recovery-limit 3s"),
+        1,
+        &[],
+    );
 }
 
-fn transactions(sandbox: &Sandbox) -> Result<(), Failed> {
-    prepare(sandbox)?;
+fn transactions(sandbox: &Sandbox) {
+    sandbox.copy_example("embedded-sql");
     test(sandbox, "-w txn-scan -t 3s --rate 60 --concurrency 3", 0, &[])
 }
 
-fn declarations(sandbox: &Sandbox) -> Result<(), Failed> {
+fn declarations(sandbox: &Sandbox) {
     let (table, trial) = (format!("{TEST} -w table"), "try sqlite.toml --nodes 1");
     for (file, right, wrong, command, message) in [
         (
@@ -157,25 +132,21 @@ fn declarations(sandbox: &Sandbox) -> Result<(), Failed> {
             "with bounds did not return",
         ),
     ] {
-        prepare(sandbox)?;
-        sandbox.edit("sqlite.toml", r"(?s)\[fault.*", "")?;
-        sandbox.edit(file, right, wrong)?;
-        sandbox.perjury(command)?.expect(USAGE, &[message])?;
+        sandbox.copy_example("embedded-sql");
+        sandbox.edit("sqlite.toml", r"(?s)\[fault.*", "");
+        sandbox.edit(file, right, wrong);
+        sandbox.expect_match(command, USAGE, &[message]);
     }
-    Ok(())
 }
 
 /// Released files may have workloads and operations with these names.
-fn own_names(sandbox: &Sandbox) -> Result<(), Failed> {
+fn own_names(sandbox: &Sandbox) {
     for name in ["scan", "table"] {
-        prepare(sandbox)?;
+        sandbox.copy_example("embedded-sql");
         let own = format!(
             "[client]\ntable = 'POST /sql SELECT {{{{ value }}}}'\nscan = 'GET /version'\n[workload.{name}]\noperations = ['table']\nfinal = ['scan']\ncheck = 'grep -q sqlite {{{{ history }}}}'"
         );
-        sandbox.edit("sqlite.toml", r"(?s)\[client.*", &own)?;
-        sandbox
-            .perjury(&format!("{TEST} -t 2s --rate 30"))?
-            .expect(0, &[])?;
+        sandbox.edit("sqlite.toml", r"(?s)\[client.*", &own);
+        sandbox.expect(&format!("{TEST} -t 2s --rate 30"), 0, &[]);
     }
-    Ok(())
 }

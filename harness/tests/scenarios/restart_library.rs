@@ -4,43 +4,36 @@ use std::io::{self, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use libtest_mimic::{Failed, Trial};
 use perjury::checker::{Finding, History, Options, Value};
 use perjury::{Node, Operation, Report, Response, Test, Workload};
 
-use crate::needs::Need::{Fuse, Python};
-use crate::restart_site::{LOG, write_store};
-use crate::sandbox::Sandbox;
-use crate::scenario;
+use super::restart_site::{LOG, write_store};
+use crate::framework::Sandbox;
 
-const NO_REPLAY: &str = "restart-library::no-replay";
+tests! {
+    [Fuse, Python]: synced, unsynced, no_replay;
+}
 
-pub fn trials() -> Vec<Trial> {
-    vec![
-        scenario("restart-library::synced", &[Fuse, Python], |sandbox| {
-            search(sandbox, "sync", 2)?.assert_valid();
-            Ok(())
-        }),
-        scenario("restart-library::unsynced", &[Fuse, Python], |sandbox| {
-            let report = search(sandbox, "lazy", 60)?;
-            let text = report.to_string();
-            report.assert_invalid();
-            assert!(
-                text.contains("Crash: power failure") && !text.contains("PERJURY_IMAGE"),
-                "{text}"
-            );
-            Ok(())
-        }),
-        scenario(NO_REPLAY, &[Fuse, Python], |sandbox| {
-            if std::env::var_os("PERJURY_IMAGE").is_some() {
-                return search(sandbox, "sync", 1).map(drop);
-            }
-            let mut rerun = sandbox.command(std::env::current_exe()?, NO_REPLAY);
-            sandbox
-                .run(rerun.env("PERJURY_IMAGE", "latest"))?
-                .expect(101, &["does not work with a custom workload"])
-        }),
-    ]
+fn synced(sandbox: &Sandbox) {
+    search(sandbox, "sync", 2).assert_valid();
+}
+
+fn unsynced(sandbox: &Sandbox) {
+    let report = search(sandbox, "lazy", 60);
+    let text = report.to_string();
+    report.assert_invalid();
+    assert!(
+        text.contains("Crash: power failure") && !text.contains("PERJURY_IMAGE"),
+        "{text}"
+    );
+}
+
+fn no_replay(sandbox: &Sandbox) {
+    if std::env::var_os("PERJURY_IMAGE").is_some() {
+        return drop(search(sandbox, "sync", 1));
+    }
+    let outcome = sandbox.run_this_program("PERJURY_IMAGE=latest restart_library::no_replay");
+    outcome.expect(101, &["does not work with a custom workload"]);
 }
 
 /// Adds consecutive numbers to one set.
@@ -79,9 +72,9 @@ fn get(node: &Node, path: &str) -> io::Result<String> {
     Ok(body.to_owned())
 }
 
-fn search(sandbox: &Sandbox, mode: &str, seconds: u64) -> Result<Report, Failed> {
-    write_store(sandbox, LOG, "")?;
-    sandbox.edit("site.toml", r"(?s)\[fault.temporary.*", "")?;
+fn search(sandbox: &Sandbox, mode: &str, seconds: u64) -> Report {
+    write_store(sandbox, LOG, "");
+    sandbox.edit("site.toml", r"(?s)\[fault.temporary.*", "");
     let client = |node: Node, operation: Operation| async move {
         let token: String = serde_json::from_str(&get(&node, "login/me")?)?;
         match operation {
@@ -96,7 +89,8 @@ fn search(sandbox: &Sandbox, mode: &str, seconds: u64) -> Result<Report, Failed>
             other => panic!("unexpected {other:?}"),
         }
     };
-    let test = Test::from_file(sandbox.path("site.toml"))?
+    let test = Test::from_file(sandbox.path("site.toml"))
+        .expect("a valid file")
         .client(client)
         .custom_workload(Counting(0))
         .set("mode", mode)
@@ -105,5 +99,7 @@ fn search(sandbox: &Sandbox, mode: &str, seconds: u64) -> Result<Report, Failed>
         .request_timeout(Duration::from_secs(5))
         .time_limit(Duration::from_secs(2))
         .store(sandbox.path("runs"));
-    Ok(test.crash_states(Duration::from_secs(seconds)).run()?)
+    test.crash_states(Duration::from_secs(seconds))
+        .run()
+        .expect("a report")
 }

@@ -5,7 +5,7 @@
 //!
 //! A node's supervisor serves its disk (`host/disk`), and journals each operation on the machine's monotonic clock. Only
 //! `perjury_disk::crash` knows what is durable: a power failure applies the difference between two of its images. Commands join the
-//! mount through `host/disk_users`. `tests/disk` compares the disk with a native folder and with real file systems.
+//! mount through `host/disk_users`. `harness/tests/inject/disk` compares the disk with a native folder and with real file systems.
 //!
 //! The supervisor also reports the failpoints that its tracer and its disk see, and stops a thread when a trigger says so. The control
 //! node makes every choice. Requests to a store are the failpoints of a relay process beside each caller (`net/store_relay.rs`).

@@ -152,7 +152,7 @@ fn random_losses_have_no_cause() {
         let lost = Vec::from_iter((0..=seed % 12).map(|_| dice.below(WRITES)));
         summary(losing(|number| lost.contains(&number)), routine).contains(", against ")
     };
-    assert!((1..=40).filter(has_clue).count() <= 1);
+    assert!((1..=crate::size::sizes(12, 40, 40)).filter(has_clue).count() <= 1);
 }
 
 #[test]

@@ -239,7 +239,9 @@ fn random_history(rng: &mut ChaCha8Rng, has_unknown: bool) -> History {
 #[test]
 fn fifo_with_exactly_once_agrees_with_the_linearizability_search() {
     let mut outcomes = BTreeSet::new();
-    for (seed, has_unknown) in (0..1_000).flat_map(|seed| [(seed, false), (seed, true)]) {
+    for (seed, has_unknown) in
+        (0..crate::size::sizes(250, 1_000, 1_000)).flat_map(|seed| [(seed, false), (seed, true)])
+    {
         let history = random_history(&mut ChaCha8Rng::seed_from_u64(seed), has_unknown);
         let findings = check(
             &history,

@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
 use super::{Claim, check, check_undeclared};
-use crate::size::size;
+use crate::size::sizes;
 
 type Store = BTreeMap<i64, Json>;
 
@@ -194,7 +194,7 @@ fn the_checks_agree_with_brute_force() {
         (level("strict-serializable"), 3),
         (level("serializable"), 3),
     ];
-    let (mut invalid, count) = ([0; 4], size(2_000, 100_000));
+    let (mut invalid, count) = ([0; 4], sizes(800, 2_000, 100_000));
     for seed in 0..count {
         let (claim, most_steps) = claims[seed % 4];
         let history = random_history(most_steps, false, &mut ChaCha8Rng::seed_from_u64(seed as u64));
@@ -243,7 +243,7 @@ fn the_checks_agree_with_brute_force() {
 
 #[test]
 fn deletes_of_absent_rows_pass_at_weaker_levels() {
-    for seed in 0..size(1_000, 50_000) {
+    for seed in 0..sizes(250, 1_000, 50_000) {
         let history = random_history(3, true, &mut ChaCha8Rng::seed_from_u64(seed));
         for name in [
             "strong-snapshot-isolation",

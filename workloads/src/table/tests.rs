@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
 use super::*;
-use crate::size::size;
+use crate::size::sizes;
 
 type Store = BTreeMap<String, Json>;
 
@@ -227,7 +227,7 @@ fn correct_engines_pass() {
         (Kind::Validating, "snapshot-isolation"),
         (Kind::NoConflicts, "read-committed"),
     ] {
-        let (found, _) = run(kind, level, Vec::new(), size(3_000, 500_000));
+        let (found, _) = run(kind, level, Vec::new(), sizes(1_000, 3_000, 500_000));
         assert_eq!(
             found.verdict,
             Verdict::Valid,

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::clients::{Load, simulate};
 use super::server::{Mutant, Server, number};
 use super::{check, check_within, lines};
-use crate::size::size;
+use crate::size::{size, sizes};
 
 const LOAD: Load = Load {
     requests: 120,
@@ -111,7 +111,7 @@ fn is_linearizable(server: &Server, left: &[&Value]) -> bool {
 
 #[test]
 fn verdicts_agree_with_brute_force() {
-    let (seeds, mut verdicts) = (size(500, 20_000), [0; 3]);
+    let (seeds, mut verdicts) = (sizes(150, 500, 20_000), [0; 3]);
     for seed in 0..seeds {
         let load = Load {
             requests: 12,

@@ -16,7 +16,7 @@ use super::checks::CHECKS;
 use super::examples::{judge, read};
 use super::long_load;
 use super::systems::{Bugs, Load, Rng};
-use crate::size::size;
+use crate::size::{size, sizes};
 
 fn within(budget: Budget) -> Options {
     Options {
@@ -34,7 +34,7 @@ fn interrupt_everywhere(name: &str, check: &dyn Fn(&Options) -> Finding) {
     };
     let complete = check(&within(Budget::default().within_memory(u64::MAX, counter()))).verdict;
     let mut budgets = vec![Budget::default().with_states(1), Budget::default().with_bytes(1)];
-    for at in 0..polls.load(Ordering::Relaxed).min(size(8, 100)) {
+    for at in 0..polls.load(Ordering::Relaxed).min(sizes(3, 8, 100)) {
         let (time, memory) = (counter(), counter());
         budgets.push(Budget::default().until(move || time() >= at));
         budgets.push(Budget::default().within_memory(0, move || u64::from(memory() == at)));
@@ -138,7 +138,7 @@ fn sums(count: u64) -> Reading {
 
 #[test]
 fn increments_with_sums_need_no_general_search() {
-    let count = size(20_000, 120_000);
+    let count = sizes(5_000, 20_000, 120_000);
     let options = within(Budget::default().with_states(2 * count).with_bytes(1));
     let mut reading = sums(count);
     let check = |reading: &Reading, results| {

@@ -6,11 +6,11 @@ use rand_chacha::ChaCha8Rng;
 
 use super::layouts::check;
 use super::random_recorder::{Layout, history};
-use crate::size::size;
+use crate::size::sizes;
 
 #[test]
 fn no_layout_gets_a_wrong_verdict_and_a_mapping_decides_each() {
-    let (count, mut decided, mut failures) = (size(500, 10_000), 0, Vec::new());
+    let (count, mut decided, mut failures) = (sizes(125, 500, 10_000), 0, Vec::new());
     for seed in 0..count {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
         let (layout, is_valid) = (Layout::random(rng), rng.random());

@@ -10,14 +10,14 @@ use perjury_checker::{
 };
 
 use super::{Rng, ordered};
-use crate::size::size;
+use crate::size::sizes;
 
 /// The number of random histories per model. `PERJURY_ORACLE_HISTORIES` overrides it.
 pub fn histories() -> u64 {
     std::env::var("PERJURY_ORACLE_HISTORIES")
         .ok()
         .and_then(|count| count.parse().ok())
-        .unwrap_or(size(300, 6_000))
+        .unwrap_or(sizes(150, 300, 6_000))
 }
 
 /// How an operation ended: the kind of its completion, its value, and its version.

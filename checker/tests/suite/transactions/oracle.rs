@@ -7,11 +7,12 @@ use std::ops::Range;
 use perjury_checker::transactions::read;
 
 use super::*;
-use crate::size::size;
+use crate::size::{size, sizes};
 
 /// The rounds to run. `PERJURY_ORACLE_HISTORIES` takes a count, or a range such as `2000000..3000000`.
 fn rounds() -> Range<u64> {
-    let asked = std::env::var("PERJURY_ORACLE_HISTORIES").unwrap_or_else(|_| size("300", "6000").to_owned());
+    let asked =
+        std::env::var("PERJURY_ORACLE_HISTORIES").unwrap_or_else(|_| sizes("150", "300", "6000").to_owned());
     let (from, to) = asked.split_once("..").unwrap_or(("0", &asked));
     let number = |text: &str| text.parse::<u64>().expect("a number of histories, or FROM..TO");
     number(from)..number(to)

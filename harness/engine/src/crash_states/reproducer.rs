@@ -181,7 +181,7 @@ fn store_attempt(
         }
         Ok(writer)
     };
-    stored::store(begin(), ran, decision, &options.events)
+    stored::store(begin(), ran, decision, options)
 }
 
 /// The image of a stored run.

@@ -1,5 +1,8 @@
 //! Explicit syncs, limits, varied settings and regressions, on a store with one node.
 
+#[path = "../../../../checker/tests/suite/size.rs"]
+mod size;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::process::Command;
 use std::sync::Mutex;
@@ -194,12 +197,13 @@ fn a_violation_that_does_not_repeat_is_reported_unshrunk_and_saved() {
 fn a_violation_in_any_repetition_of_a_seed_is_reported() {
     const PROBE_RUNS: i64 = 4;
     let mut missed = Vec::new();
-    for (is_hunt, runs_differ, is_checked) in [
+    let cases = [
         (true, true, true),
         (false, true, true),
         (false, true, false),
         (false, false, true),
-    ] {
+    ];
+    for &(is_hunt, runs_differ, is_checked) in &cases[size::sizes(3, 0, 0)..] {
         // Without crashes, the node starts once in each run.
         let simulation = simulation("fails-in-one-run")
             .nemesis("none")

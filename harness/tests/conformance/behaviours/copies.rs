@@ -1,13 +1,13 @@
-//! `perjury check` on the histories of simulated runs. These trials start that command, so their names lack `simulated::`.
+//! `perjury check` on the histories of simulated runs.
 
-use libtest_mimic::{Failed, Trial};
+use libtest_mimic::Failed;
 
 use super::messaging::{Bug, broker, refusing_lock};
 use super::service::{example, race, serve};
 use super::support::correct;
 use super::{fresh_keys, ranges};
-use crate::folder::{OUTPUT, RUNS};
-use crate::scripted::{Finished, Scripted};
+use crate::conformance::folder::{OUTPUT, RUNS};
+use crate::conformance::scripted::{Finished, Scripted};
 
 /// A name, a store and its exit code.
 type Case = (&'static str, fn() -> Scripted, u8);
@@ -46,29 +46,21 @@ const CASES: &[Case] = &[
     ),
 ];
 
-pub fn trials() -> Vec<Trial> {
-    // A history's header says how it is checked.
-    let copies = CASES.iter().map(|&(name, store, exit_code)| {
-        Trial::test(
-            format!("check::a_copy_gets_the_verdict_of_its_run::{name}"),
-            move || {
-                let finished = store().run()?.expect(exit_code, &[]);
-                finished
-                    .folder
-                    .write("copy.jsonl", finished.stored("history.jsonl"))?;
-                check(&finished, "copy.jsonl", exit_code, "")
-            },
-        )
-    });
-    copies
-        .chain([Trial::test(
-            "check::a_run_with_a_truncated_history_is_not_valid",
-            truncated,
-        )])
-        .collect()
+tests! {
+    []: a_run_with_a_truncated_history_is_not_valid;
+    ..CASES.iter().map(|&(name, store, exit_code)| test!(name, move || has_the_verdict_of_its_run(store(), exit_code)));
 }
 
-fn truncated() -> Result<(), Failed> {
+/// A history's header says how it is checked.
+fn has_the_verdict_of_its_run(store: Scripted, exit_code: u8) -> Result<(), Failed> {
+    let finished = store.run()?.expect(exit_code, &[]);
+    finished
+        .folder
+        .write("copy.jsonl", finished.stored("history.jsonl"))?;
+    check(&finished, "copy.jsonl", exit_code, "")
+}
+
+fn a_run_with_a_truncated_history_is_not_valid() -> Result<(), Failed> {
     let (finished, run) = (correct().gets(0, &[]), format!("{RUNS}/latest"));
     check(&finished, &run, 0, "")?;
     let lines = String::from_iter(finished.stored("history.jsonl").split_inclusive('\n').take(50));

@@ -4,16 +4,16 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use super::support::{Flag, correct, count, sleep};
-use crate::os::exit;
-use crate::scripted::Scripted;
+use crate::conformance::os::exit;
+use crate::conformance::scripted::Scripted;
 
-trials![
-    replicas_must_agree_once_they_have_settled,
-    damage_counts_even_if_it_is_repaired,
-    a_check_must_pass_on_the_healthy_cluster,
-    a_crashed_node_recovers_first,
-    an_interval_checks_integrity_under_load,
-];
+tests! {
+    []: replicas_must_agree_once_they_have_settled,
+        damage_counts_even_if_it_is_repaired,
+        a_check_must_pass_on_the_healthy_cluster,
+        a_crashed_node_recovers_first,
+        an_interval_checks_integrity_under_load;
+}
 
 const STATE: &str = "replica_state = 'PROGRAM check {{ name }}'";
 const INTEGRITY: &str = r#"integrity = ["PROGRAM check {{ name }}", "text|trim == 'ok'"]"#;

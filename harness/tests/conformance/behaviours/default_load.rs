@@ -3,15 +3,15 @@
 use serde_json::Value;
 
 use super::support::{count, now_ms, one_node, sleep};
-use crate::scripted::{Call, Scripted};
+use crate::conformance::scripted::{Call, Scripted};
 
-trials![
-    a_slow_store_gets_fewer_clients,
-    a_rate_limit_gets_a_lower_rate,
-    errors_at_any_rate_keep_the_default,
-    a_store_without_a_leader_is_not_awaited_after_an_anomaly,
-    a_store_that_hangs_gets_no_faults,
-];
+tests! {
+    []: a_slow_store_gets_fewer_clients,
+        a_rate_limit_gets_a_lower_rate,
+        errors_at_any_rate_keep_the_default,
+        a_store_without_a_leader_is_not_awaited_after_an_anomaly,
+        a_store_that_hangs_gets_no_faults;
+}
 
 fn with_default_load(store: Scripted) -> Scripted {
     Scripted {

@@ -4,17 +4,17 @@ use serde_json::json;
 
 use super::service::{example, serve};
 use super::support::{argument, correct, count, driver, ok, one_node, sleep};
-use crate::scripted::Scripted;
+use crate::conformance::scripted::Scripted;
 
-trials![
-    updates_have_to_contend,
-    a_race_in_a_fast_store_is_detected,
-    a_compare_and_set_has_to_succeed_after_the_last_fault,
-    a_lock_has_to_be_released_after_the_last_fault,
-    new_keys_that_stop_at_a_restart_are_no_full_store,
-    a_fault_at_a_placeholder_is_no_coverage,
-    each_remedy_for_an_unusual_response_has_a_visible_result,
-];
+tests! {
+    []: updates_have_to_contend,
+        a_race_in_a_fast_store_is_detected,
+        a_compare_and_set_has_to_succeed_after_the_last_fault,
+        a_lock_has_to_be_released_after_the_last_fault,
+        new_keys_that_stop_at_a_restart_are_no_full_store,
+        a_fault_at_a_placeholder_is_no_coverage,
+        each_remedy_for_an_unusual_response_has_a_visible_result;
+}
 
 const COUNTER: &str = "increment = 'POST /increment/{{ key }}/{{ value }}'";
 

@@ -5,16 +5,16 @@ use serde_json::{Value, json};
 
 use super::service::{example, race, serve};
 use super::support::{argument, count, now_ms, sleep};
-use crate::scripted::{Call, Response, Scripted};
+use crate::conformance::scripted::{Call, Response, Scripted};
 
-trials![
-    a_failure_after_the_first_step_is_indeterminate,
-    a_race_in_a_later_step_is_found,
-    an_undeclared_rejection_of_an_earlier_step_is_no_violation,
-    a_seat_that_is_given_twice_is_found_despite_timeouts,
-    a_lasting_rejection_is_shown_early_and_is_no_overload,
-    a_rejection_that_ends_is_no_mistake,
-];
+tests! {
+    []: a_failure_after_the_first_step_is_indeterminate,
+        a_race_in_a_later_step_is_found,
+        an_undeclared_rejection_of_an_earlier_step_is_no_violation,
+        a_seat_that_is_given_twice_is_found_despite_timeouts,
+        a_lasting_rejection_is_shown_early_and_is_no_overload,
+        a_rejection_that_ends_is_no_mistake;
+}
 
 /// `buy` opens a cart, takes the stock and may get a receipt. Some carts and receipts are rejected.
 fn shop(respond: fn(&Call<'_>) -> Response, last: &str) -> Scripted {

@@ -1,17 +1,17 @@
 //! Fresh keys reveal lost writes, and a store with a fixed set of keys passes.
 
 use super::support::{argument, correct, count, sleep};
-use crate::os::exit;
-use crate::scripted::{Call, Response, Scripted};
+use crate::conformance::os::exit;
+use crate::conformance::scripted::{Call, Response, Scripted};
 
-trials![
-    only_they_reveal_a_lost_first_write,
-    their_trial_does_not_use_up_a_loss,
-    a_store_with_fixed_keys_starts_again_without_them,
-    a_crash_counts_only_if_they_are_required,
-    a_failure_after_an_acknowledged_write_counts,
-    fixed_keys_are_not_suggested_if_no_key_works,
-];
+tests! {
+    []: only_they_reveal_a_lost_first_write,
+        their_trial_does_not_use_up_a_loss,
+        a_store_with_fixed_keys_starts_again_without_them,
+        a_crash_counts_only_if_they_are_required,
+        a_failure_after_an_acknowledged_write_counts,
+        fixed_keys_are_not_suggested_if_no_key_works;
+}
 
 fn store(respond: impl Fn(&Call<'_>) -> Response + Send + Sync + 'static) -> Scripted {
     Scripted::new(respond).options("--nodes 1 --rate 100 -t 3s")

@@ -6,18 +6,18 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::support::{argument, correct, driver, ok};
-use crate::os::uptime;
-use crate::scripted::Scripted;
+use crate::conformance::os::uptime;
+use crate::conformance::scripted::Scripted;
 
-trials![
-    declarations_are_validated,
-    a_stale_set_fails_only_where_that_is_forbidden,
-    transactions_are_checked_at_the_declared_level,
-    a_commit_that_is_gone_for_good_is_a_lost_write,
-    a_failed_write_that_is_read_is_a_violation,
-    unreadable_responses_make_the_verdict_unknown,
-    the_default_workload_fits_a_drivers_hello,
-];
+tests! {
+    []: declarations_are_validated,
+        a_stale_set_fails_only_where_that_is_forbidden,
+        transactions_are_checked_at_the_declared_level,
+        a_commit_that_is_gone_for_good_is_a_lost_write,
+        a_failed_write_that_is_read_is_a_violation,
+        unreadable_responses_make_the_verdict_unknown,
+        the_default_workload_fits_a_drivers_hello;
+}
 
 fn declarations_are_validated() {
     let promising = |guarantees: &str| correct().with_lines(&format!("promises = {guarantees}"));

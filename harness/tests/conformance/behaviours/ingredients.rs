@@ -4,17 +4,17 @@ use serde_json::{Value, json};
 
 use super::outages::has_failed_over;
 use super::support::{Flag, correct, count, now_ms};
-use crate::scripted::{Call, Finished, Scripted};
+use crate::conformance::scripted::{Call, Finished, Scripted};
 
-trials![
-    a_correct_store_passes_with_ingredients,
-    a_pause_ends_at_the_first_write_of_the_successor,
-    thousands_of_writes_pass_a_node_that_is_down,
-    a_store_that_fails_its_writes_is_not_flooded,
-    a_restarted_node_is_read_before_a_write_repairs_it,
-    the_stored_plan_repeats_the_ingredients,
-    options_that_contradict_ingredients_are_rejected,
-];
+tests! {
+    []: a_correct_store_passes_with_ingredients,
+        a_pause_ends_at_the_first_write_of_the_successor,
+        thousands_of_writes_pass_a_node_that_is_down,
+        a_store_that_fails_its_writes_is_not_flooded,
+        a_restarted_node_is_read_before_a_write_repairs_it,
+        the_stored_plan_repeats_the_ingredients,
+        options_that_contradict_ingredients_are_rejected;
+}
 
 /// Adds a field to the last step of the plan.
 fn ending_with(mut store: Scripted, field: &str, value: Value) -> Scripted {

@@ -2,12 +2,11 @@
 
 use serde_json::Value;
 
-use crate::scripted::Scripted;
+use crate::conformance::scripted::Scripted;
 
-trials![
-    deletes_must_take_effect,
-    a_truncated_value_is_shown_with_its_length
-];
+tests! {
+    []: deletes_must_take_effect, a_truncated_value_is_shown_with_its_length;
+}
 
 fn deletes_must_take_effect() {
     let store = |ignores_deletes: bool| {

@@ -3,15 +3,15 @@
 use serde_json::json;
 
 use super::support::{Flag, USAGE, correct};
-use crate::os::{exit, log};
-use crate::scripted::Scripted;
+use crate::conformance::os::{exit, log};
+use crate::conformance::scripted::Scripted;
 
-trials![
-    a_line_is_shown_with_its_context,
-    colours_do_not_hide_a_line,
-    a_panic_at_a_restart_is_a_violation,
-    a_crash_does_not_excuse_a_panic_at_the_restart,
-];
+tests! {
+    []: a_line_is_shown_with_its_context,
+        colours_do_not_hide_a_line,
+        a_panic_at_a_restart_is_a_violation,
+        a_crash_does_not_excuse_a_panic_at_the_restart;
+}
 
 fn logging(output: &'static str, patterns: &str) -> Scripted {
     correct()

@@ -7,21 +7,21 @@ use perjury_runtime::thread;
 use serde_json::{Value, json};
 
 use super::support::{argument, count, driver, ok, sleep};
-use crate::scripted::{Call, Response, Scripted};
+use crate::conformance::scripted::{Call, Response, Scripted};
 
-trials![
-    a_gateway_that_acknowledges_early_loses_messages,
-    offsets_must_be_consistent,
-    polls_without_offsets_are_checked_only_from_zero,
-    inferred_offsets_prove_no_violation,
-    transactions_must_be_atomic,
-    watches_must_not_miss_events,
-    watchers_resume_where_the_server_says,
-    a_node_may_keep_less_history_than_the_others,
-    fencing_tokens_must_increase,
-    a_drivers_false_is_no_granted_lock,
-    ids_must_be_unique_after_a_restart,
-];
+tests! {
+    []: a_gateway_that_acknowledges_early_loses_messages,
+        offsets_must_be_consistent,
+        polls_without_offsets_are_checked_only_from_zero,
+        inferred_offsets_prove_no_violation,
+        transactions_must_be_atomic,
+        watches_must_not_miss_events,
+        watchers_resume_where_the_server_says,
+        a_node_may_keep_less_history_than_the_others,
+        fencing_tokens_must_increase,
+        a_drivers_false_is_no_granted_lock,
+        ids_must_be_unique_after_a_restart;
+}
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Bug {

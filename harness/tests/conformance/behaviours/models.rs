@@ -8,22 +8,22 @@ use serde_json::{Value, json};
 
 use super::service::{example, race, serve};
 use super::support::{USAGE, ok, sleep};
-use crate::scripted::{Call, Response, Scripted};
+use crate::conformance::scripted::{Call, Response, Scripted};
 
-trials![
-    each_example_detects_a_race,
-    a_wrong_model_is_no_violation,
-    mistakes_are_rejected,
-    an_operation_that_never_succeeds_is_a_gap,
-    misleading_names_have_no_effect,
-    forgotten_request_ids_are_a_violation,
-    a_request_id_alone_causes_no_resend,
-    all_attempts_belong_to_the_session_of_their_client,
-    attempts_with_different_responses_are_reported,
-    routes_that_are_unknown_after_a_start_are_no_violation,
-    a_built_in_workload_uses_objects,
-    a_driver_creates_objects,
-];
+tests! {
+    []: each_example_detects_a_race,
+        a_wrong_model_is_no_violation,
+        mistakes_are_rejected,
+        an_operation_that_never_succeeds_is_a_gap,
+        misleading_names_have_no_effect,
+        forgotten_request_ids_are_a_violation,
+        a_request_id_alone_causes_no_resend,
+        all_attempts_belong_to_the_session_of_their_client,
+        attempts_with_different_responses_are_reported,
+        routes_that_are_unknown_after_a_start_are_no_violation,
+        a_built_in_workload_uses_objects,
+        a_driver_creates_objects;
+}
 
 const KILLS: &str = "-t 8s --rate 50 --nodes 1 --nemesis kill --interval 2s";
 

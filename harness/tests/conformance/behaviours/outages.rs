@@ -3,16 +3,16 @@
 use serde_json::json;
 
 use super::support::{now_ms, sleep};
-use crate::scripted::{Call, Scripted};
+use crate::conformance::scripted::{Call, Scripted};
 
-trials![
-    an_outage_is_proven_although_clients_wait_at_the_leader,
-    writes_that_wait_at_a_follower_prove_no_outage,
-    the_search_for_the_new_leader_is_no_outage,
-    a_failover_far_beyond_the_declared_time_is_not_valid,
-    an_undeclared_outage_gets_the_line_that_limits_it,
-    a_fault_lasts_long_enough_to_exceed_the_limit,
-];
+tests! {
+    []: an_outage_is_proven_although_clients_wait_at_the_leader,
+        writes_that_wait_at_a_follower_prove_no_outage,
+        the_search_for_the_new_leader_is_no_outage,
+        a_failover_far_beyond_the_declared_time_is_not_valid,
+        an_undeclared_outage_gets_the_line_that_limits_it,
+        a_fault_lasts_long_enough_to_exceed_the_limit;
+}
 
 const PAUSE_MS: u64 = 2_000;
 

@@ -1,17 +1,17 @@
 //! The faults that a system file defines, when they go wrong or end a node.
 
 use super::support::{Flag, correct, sleep};
-use crate::os::{exit, log};
-use crate::scripted::{Process, Scripted};
+use crate::conformance::os::{exit, log};
+use crate::conformance::scripted::{Process, Scripted};
 
-trials![
-    a_command_that_fails_or_hangs_is_no_violation,
-    a_fault_that_was_half_undone_is_no_violation,
-    an_exit_is_a_crash_unless_the_fault_allows_it,
-    a_node_has_to_start_after_a_failpoint,
-    a_log_line_does_not_make_a_disk_full,
-    two_different_panics_are_two_kinds_of_crash,
-];
+tests! {
+    []: a_command_that_fails_or_hangs_is_no_violation,
+        a_fault_that_was_half_undone_is_no_violation,
+        an_exit_is_a_crash_unless_the_fault_allows_it,
+        a_node_has_to_start_after_a_failpoint,
+        a_log_line_does_not_make_a_disk_full,
+        two_different_panics_are_two_kinds_of_crash;
+}
 
 fn a_command_that_fails_or_hangs_is_no_violation() {
     for (table, code, message) in [

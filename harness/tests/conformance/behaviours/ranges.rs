@@ -2,9 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::scripted::{Call, Data, Scripted};
+use crate::conformance::scripted::{Call, Data, Scripted};
 
-trials![keys_must_survive_a_restart, deletes_must_take_effect];
+tests! {
+    []: keys_must_survive_a_restart, deletes_must_take_effect;
+}
 
 const CLIENT: &str = r#"
 txn = 'POST /txn {{ steps|tojson }}'

@@ -3,18 +3,18 @@
 use serde_json::Value;
 
 use super::support::{Flag, correct, count, now_ms, sleep};
-use crate::scripted::{Call, Scripted};
+use crate::conformance::scripted::{Call, Scripted};
 
-trials![
-    a_node_has_to_be_ready_again,
-    a_role_without_clients_has_to_listen_again,
-    processes_are_restarted_in_the_order_of_the_file,
-    a_fault_after_the_time_limit_is_a_gap,
-    a_node_has_to_keep_serving_what_the_others_serve,
-    a_former_leader_may_reject_writes,
-    two_broken_nodes_do_not_excuse_each_other,
-    a_late_probe_takes_no_message,
-];
+tests! {
+    []: a_node_has_to_be_ready_again,
+        a_role_without_clients_has_to_listen_again,
+        processes_are_restarted_in_the_order_of_the_file,
+        a_fault_after_the_time_limit_is_a_gap,
+        a_node_has_to_keep_serving_what_the_others_serve,
+        a_former_leader_may_reject_writes,
+        two_broken_nodes_do_not_excuse_each_other,
+        a_late_probe_takes_no_message;
+}
 
 fn a_node_has_to_be_ready_again() {
     let store = |breaks: bool| {

@@ -3,18 +3,18 @@
 use serde_json::{Value, json};
 
 use super::support::{USAGE, correct, ok, sleep};
-use crate::scripted::Scripted;
+use crate::conformance::scripted::Scripted;
 
-trials![
-    followers_may_reject_requests,
-    short_faults_at_a_leader_that_stays_are_not_enough,
-    try_accepts_one_leader_per_shard,
-    the_url_can_name_the_leader,
-    the_client_protocol_or_a_driver_reports_the_leader,
-    leader_is_checked_and_may_be_a_setting,
-    setup_finds_a_node_that_accepts_it,
-    only_one_process_has_the_client_port,
-];
+tests! {
+    []: followers_may_reject_requests,
+        short_faults_at_a_leader_that_stays_are_not_enough,
+        try_accepts_one_leader_per_shard,
+        the_url_can_name_the_leader,
+        the_client_protocol_or_a_driver_reports_the_leader,
+        leader_is_checked_and_may_be_a_setting,
+        setup_finds_a_node_that_accepts_it,
+        only_one_process_has_the_client_port;
+}
 
 const REJECTS: &str = "fail = \"'not leader' in text\"";
 

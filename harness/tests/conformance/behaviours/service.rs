@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::support::{argument, count, sleep};
-use crate::scripted::{Call, Response, Scripted};
+use crate::conformance::scripted::{Call, Response, Scripted};
 
 /// An example's model and requests, on two nodes that respond with this function.
 pub fn example(name: &str, respond: impl Fn(&Call<'_>) -> Response + Send + Sync + 'static) -> Scripted {

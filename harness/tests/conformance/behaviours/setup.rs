@@ -4,13 +4,13 @@ use perjury_runtime::thread;
 use serde_json::{Value, json};
 
 use super::support::{Flag, count, sleep};
-use crate::scripted::Scripted;
+use crate::conformance::scripted::Scripted;
 
-trials![
-    a_login_that_a_restart_invalidated_is_renewed_or_excuses_the_store,
-    data_that_is_hidden_after_a_logout_is_not_lost,
-    a_request_that_may_still_take_effect_is_awaited,
-];
+tests! {
+    []: a_login_that_a_restart_invalidated_is_renewed_or_excuses_the_store,
+        data_that_is_hidden_after_a_logout_is_not_lost,
+        a_request_that_may_still_take_effect_is_awaited;
+}
 
 fn a_login_that_a_restart_invalidated_is_renewed_or_excuses_the_store() {
     let store = |renewal: &str| {

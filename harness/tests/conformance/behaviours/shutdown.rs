@@ -3,13 +3,12 @@
 use serde_json::json;
 
 use super::support::{correct, sleep};
-use crate::os::{exit, log};
-use crate::simulation::world::world;
+use crate::conformance::os::{exit, log};
+use crate::conformance::simulation::world::world;
 
-trials![
-    a_slow_exit_with_an_error_passes,
-    a_node_that_ignores_the_signal_passes
-];
+tests! {
+    []: a_slow_exit_with_an_error_passes, a_node_that_ignores_the_signal_passes;
+}
 
 #[track_caller]
 fn passes(handler: fn(), evidence: &str) {

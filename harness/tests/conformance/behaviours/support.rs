@@ -9,9 +9,9 @@ use perjury_runtime::thread;
 use regex::Regex;
 use serde_json::{Value, json};
 
-use crate::folder::RUNS;
-use crate::scripted::{Call, Finished, Process, Scripted};
-use crate::simulation::recheck;
+use crate::conformance::folder::RUNS;
+use crate::conformance::scripted::{Call, Finished, Process, Scripted};
+use crate::conformance::simulation::recheck;
 
 pub const USAGE: u8 = 254;
 

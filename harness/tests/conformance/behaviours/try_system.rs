@@ -7,19 +7,19 @@ use perjury_runtime::thread;
 use serde_json::{Value, json};
 
 use super::support::{Flag, USAGE, argument, correct, driver, ok, sleep};
-use crate::os::log;
-use crate::scripted::{Call, Response, Scripted};
+use crate::conformance::os::log;
+use crate::conformance::scripted::{Call, Response, Scripted};
 
-trials![
-    an_error_must_not_be_taken_for_a_result,
-    a_lost_write_is_no_mistake_of_the_file,
-    a_timeout_must_not_be_classified_as_failed,
-    reads_must_not_come_from_a_cache,
-    a_compare_and_set_must_be_able_to_fail,
-    transactions_must_work,
-    a_queue_may_ignore_its_key,
-    timeouts_end_it_with_the_log_as_plain_text,
-];
+tests! {
+    []: an_error_must_not_be_taken_for_a_result,
+        a_lost_write_is_no_mistake_of_the_file,
+        a_timeout_must_not_be_classified_as_failed,
+        reads_must_not_come_from_a_cache,
+        a_compare_and_set_must_be_able_to_fail,
+        transactions_must_work,
+        a_queue_may_ignore_its_key,
+        timeouts_end_it_with_the_log_as_plain_text;
+}
 
 /// The function also gets the names of the nodes that are neither paused nor down.
 fn with_peers(respond: fn(&Call<'_>, BTreeSet<String>) -> Response) -> Scripted {

@@ -6,17 +6,18 @@ mod storage;
 
 use std::{fmt, io};
 
-use libtest_mimic::{Completion, Failed, Trial};
-use perjury_inject::host::allowed;
+use libtest_mimic::Failed;
 use serde_json::Value;
 
-use crate::folder::{self, Folder, Mode, OUTPUT, RUNS};
-use crate::programs::SAVING_NODE;
-use crate::random::{Random, Stream};
+use crate::conformance::folder::{Folder, Mode, OUTPUT, RUNS};
+use crate::conformance::programs::SAVING_NODE;
+use crate::conformance::random::{Random, Stream};
+use crate::framework::needs::CRASH_STATES;
+use crate::framework::{Test, program};
 use methods::{Expected, METHODS, Method};
 
 /// The seeds below this have one method each, and short searches.
-pub const QUICK_SEEDS: u64 = METHODS.len() as u64;
+pub const FIRST_SEEDS: u64 = METHODS.len() as u64;
 
 /// A busy machine can leave a run without a verdict, and a search can miss a bug.
 const MAX_TRIES: u64 = 3;
@@ -65,7 +66,7 @@ enum Mistake {
 
 impl Case {
     pub fn generate(seed: u64) -> Self {
-        let (method, expected) = METHODS[(seed % QUICK_SEEDS) as usize];
+        let (method, expected) = METHODS[(seed % FIRST_SEEDS) as usize];
         let mut random = Random::new(seed, Stream::Crashes);
         let mut case = Case {
             seed,
@@ -75,7 +76,7 @@ impl Case {
             workload: "set",
             nemesis: "none",
         };
-        if expected == Expected::Valid || seed >= QUICK_SEEDS && method != Method::Outside {
+        if expected == Expected::Valid || seed >= FIRST_SEEDS && method != Method::Outside {
             case.layout = random.pick(&[Layout::OneNode, Layout::ThreeDisks, Layout::SharedDisk]);
             case.workload = random.pick(&["set", "append", "cas"]);
         }
@@ -91,13 +92,8 @@ impl Case {
         matches!(self.method, Method::UnsyncedForKills | Method::MappedForKills)
     }
 
-    pub fn into_trial(self) -> Trial {
-        Trial::ignorable_test(self.to_string(), move || {
-            match allowed::disks().and_then(|()| allowed::system_calls()) {
-                Ok(()) => self.run().map(|()| Completion::Completed),
-                Err(reason) => Ok(Completion::ignored_with(reason)),
-            }
-        })
+    pub fn into_test(self) -> Test {
+        test!(self.to_string(), move || self.run()).needs(&[CRASH_STATES])
     }
 
     fn system_file(&self, folder: &Folder) -> io::Result<String> {
@@ -126,7 +122,7 @@ impl Case {
                 None => break,
                 Some(Mistake::Weak(what)) if attempt < MAX_TRIES => eprintln!("{self}: {what}; trying again"),
                 Some(Mistake::Weak(what) | Mistake::Wrong(what)) => {
-                    let (output, program) = (folder.keep().join(OUTPUT), folder::perjury());
+                    let (output, program) = (folder.keep().join(OUTPUT), program());
                     let repeat = format!(
                         "CONFORMANCE_MATCH='crash states' .ci/conformance {} {} 1",
                         program.display(),
@@ -149,7 +145,7 @@ impl Case {
         let seconds = match self.expected {
             // The search ends with its finding.
             Expected::Invalid(..) => 30,
-            _ if self.seed < QUICK_SEEDS => 2 * attempt,
+            _ if self.seed < FIRST_SEEDS => 2 * attempt,
             _ => 6 * attempt,
         };
         let (workload, nemesis, seed) = (self.workload, self.nemesis, self.seed * MAX_TRIES + attempt);

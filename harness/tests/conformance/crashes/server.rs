@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::methods::Method;
 use super::storage::Storage;
-use crate::node::{Message, read_request};
+use crate::conformance::node::{Message, read_request};
 
 /// How long the step after an early reply waits. The client has to get the reply first.
 const LAG: Duration = Duration::from_millis(10);

@@ -10,7 +10,7 @@ use super::case::Bug::Invalid;
 use super::case::Run::Simulated;
 use super::case::{Case, Expected};
 use super::stores::{after_restart, as_queue, as_shop, restarted, sell, store};
-use crate::scripted::{Call, Response, Scripted};
+use crate::conformance::scripted::{Call, Response, Scripted};
 
 pub const CASES: &[Case] = &[
     Case {

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use libtest_mimic::{Failed, Trial};
+use libtest_mimic::Failed;
 use perjury_results::RunFolder;
 use perjury_verdict::{ExcuseKind, Observations, VerdictRecord, exit};
 use serde_json::json;
 
 use super::observed::{self, Change};
-use crate::folder::RUNS;
-use crate::scripted::Scripted;
-use crate::simulation::{Decide, check_stored};
+use crate::conformance::folder::RUNS;
+use crate::conformance::scripted::Scripted;
+use crate::conformance::simulation::{Decide, check_stored};
+use crate::framework::Test;
 
 pub struct Case {
     pub excuse: ExcuseKind,
@@ -38,7 +39,7 @@ pub enum Bug {
     NotValid(Run),
 }
 
-/// A store, with a name for its trial.
+/// A store, with a name for its test.
 pub enum Run {
     Simulated(&'static str, fn() -> Scripted),
     /// Changes to the observations of a healthy run.
@@ -121,14 +122,14 @@ fn failure_kinds(verdict: &VerdictRecord) -> Vec<String> {
 }
 
 impl Case {
-    pub fn trials(&'static self) -> impl Iterator<Item = Trial> {
+    pub fn tests(&'static self) -> impl Iterator<Item = Test> {
         let rule = json!(self.excuse).to_string().replace('"', "");
-        let name = move |role: &str, run: &Run| format!("simulated::excuse::{rule}::{role}::{}", run.name());
-        let correct = Trial::test(name("correct", &self.correct), || self.check_correct());
+        let name = move |role: &str, run: &Run| format!("{rule}::{role}::{}", run.name());
+        let correct = test!(name("correct", &self.correct), || self.check_correct());
         let bugs = self
             .bugs
             .iter()
-            .map(move |bug| Trial::test(name("bug", bug.run()), || bug.check()));
+            .map(move |bug| test!(name("bug", bug.run()), || bug.check()));
         [correct].into_iter().chain(bugs)
     }
 

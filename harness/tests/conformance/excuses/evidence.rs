@@ -13,8 +13,8 @@ use super::case::{Case, Expected};
 use super::stores::{
     after_restart, as_queue, as_shop, error, hang, has, reads_a_value, restarted, sell, store, with_own_fault,
 };
-use crate::os;
-use crate::scripted::{Call, Response, Scripted};
+use crate::conformance::os;
+use crate::conformance::scripted::{Call, Response, Scripted};
 
 pub const CASES: &[Case] = &[
     Case {

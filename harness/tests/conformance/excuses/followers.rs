@@ -6,7 +6,7 @@ use super::case::Bug::{Invalid, NotValid};
 use super::case::Run::Simulated;
 use super::case::{Case, Expected};
 use super::stores::{after_restart, error, hang, reads_a_value, store};
-use crate::scripted::{Call, Response, Scripted};
+use crate::conformance::scripted::{Call, Response, Scripted};
 
 pub const CASES: &[Case] = &[
     Case {

@@ -12,9 +12,9 @@ use super::case::Run::{Observed, Simulated};
 use super::case::{Case, Expected};
 use super::observed::{anomaly, crash, exit_incident};
 use super::stores::{after_restart, error, has, restarted, store, with_own_fault};
-use crate::os;
-use crate::scripted::{Call, Scripted};
-use crate::simulation::world::world;
+use crate::conformance::os;
+use crate::conformance::scripted::{Call, Scripted};
+use crate::conformance::simulation::world::world;
 
 pub const CASES: &[Case] = &[
     Case {

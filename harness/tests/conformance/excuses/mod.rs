@@ -13,7 +13,6 @@ mod scope;
 mod side_effects;
 mod stores;
 
-use libtest_mimic::{Failed, Trial};
 use perjury_verdict::excuse_kinds;
 
 use case::{Bug, Case};
@@ -30,15 +29,12 @@ fn cases() -> impl Iterator<Item = &'static Case> {
     tables.into_iter().flatten()
 }
 
-pub fn trials() -> Vec<Trial> {
-    let all = Trial::test(
-        "simulated::excuse::every_rule_has_a_correct_store_and_a_bug",
-        every_rule_has_cases,
-    );
-    cases().flat_map(Case::trials).chain([all]).collect()
+tests! {
+    []: every_rule_has_a_correct_store_and_a_bug;
+    ..cases().flat_map(Case::tests);
 }
 
-fn every_rule_has_cases() -> Result<(), Failed> {
+fn every_rule_has_a_correct_store_and_a_bug() {
     let has_bug = |case: &Case| case.bugs.iter().any(|bug| matches!(bug, Bug::Invalid(..)));
     let missing = Vec::from_iter(
         excuse_kinds().filter(|kind| !cases().any(|case| case.excuse == *kind && has_bug(case))),
@@ -47,5 +43,4 @@ fn every_rule_has_cases() -> Result<(), Failed> {
         missing.is_empty(),
         "{missing:?}: add a correct store that needs the rule and a bug that stays invalid, or delete the rule"
     );
-    Ok(())
 }

@@ -12,7 +12,7 @@ use super::case::Run::{Observed, Simulated};
 use super::case::{Case, Expected};
 use super::observed::{anomaly, conflict, crash, divergence, reads};
 use super::stores::{doubt, error, has, store, with_own_fault};
-use crate::scripted::{Data, Scripted};
+use crate::conformance::scripted::{Data, Scripted};
 
 pub const CASES: &[Case] = &[
     // Recorded in `engine/src/crash_states/controls.rs`.

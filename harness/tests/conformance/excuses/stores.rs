@@ -6,7 +6,7 @@ use perjury_runtime::thread::sleep;
 use perjury_verdict::{Doubt, DoubtKind, Observations};
 use serde_json::Value;
 
-use crate::scripted::{Call, Response, Scripted};
+use crate::conformance::scripted::{Call, Response, Scripted};
 
 const ALL: &[&str] = &["n1", "n2", "n3"];
 

@@ -8,12 +8,12 @@ pub mod server;
 use std::time::Duration;
 use std::{fmt, io};
 
-use crate::files::FORMS_ARE_NORMAL;
-use crate::folder::{Folder, Mode, OUTPUT};
-use crate::outcome::{Mistake, Outcome, Scenario, Truth, Verdict};
-use crate::programs::REJECTING_NODE;
-use crate::random::{Random, Stream};
-use crate::speed::Speed;
+use crate::conformance::files::FORMS_ARE_NORMAL;
+use crate::conformance::folder::{Folder, Mode, OUTPUT};
+use crate::conformance::outcome::{Mistake, Outcome, Scenario, Truth, Verdict};
+use crate::conformance::programs::REJECTING_NODE;
+use crate::conformance::random::{Random, Stream};
+use crate::conformance::speed::Speed;
 
 const TIME_LIMIT: Duration = Duration::from_secs(3);
 

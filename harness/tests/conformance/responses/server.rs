@@ -11,9 +11,9 @@ use perjury_runtime::Instant;
 use serde_json::{Map, Value, json};
 
 use super::{Bug, Case, Extra, Protocol, Rejections, Scope, Style, TIME_LIMIT};
-use crate::node::{Message, read_request};
-use crate::os::{self, Port};
-use crate::random::{Random, Stream};
+use crate::conformance::node::{Message, read_request};
+use crate::conformance::os::{self, Port};
+use crate::conformance::random::{Random, Stream};
 
 /// The store's own record of the wrong results that it has returned during the main phase. Later reads may not be in the history.
 pub const WITNESSES: &str = "perjury-witnesses";

@@ -2,11 +2,12 @@
 
 pub mod server;
 
-use libtest_mimic::{Failed, Trial};
+use libtest_mimic::Failed;
 use serde_json::Value;
 
-use crate::folder::{Folder, Mode, OUTPUT, RUNS};
-use crate::programs::SERVICE;
+use crate::conformance::folder::{Folder, Mode, OUTPUT, RUNS};
+use crate::conformance::programs::SERVICE;
+use crate::framework::Test;
 use crate::size::size;
 use server::Method;
 
@@ -41,23 +42,28 @@ add = { args.value = "unique", when = "items|length < 6", then.items = "(items +
 members = { returns = "items" }
 "#;
 
+tests! {
+    []: a_crash_loop_is_no_recovery, a_slow_setup_is_awaited;
+    ..first_seeds().map(test);
+}
+
 fn has_model(seed: u64) -> bool {
     seed / METHODS % 2 == 1
 }
 
 /// Seeds that have each method with a built-in workload and with a model. The small size alternates between the two.
-pub fn quick_seeds() -> impl Iterator<Item = u64> {
+fn first_seeds() -> impl Iterator<Item = u64> {
     let alternating = (0..METHODS).map(|method| method + method % 2 * METHODS);
     size(Vec::from_iter(alternating), Vec::from_iter(0..2 * METHODS)).into_iter()
 }
 
-pub fn trial(seed: u64) -> Trial {
+pub fn test(seed: u64) -> Test {
     let method = Method::of(seed);
     let (kind, duplicate) = match has_model(seed) {
         true => (" with a model", "model shelf"),
         false => ("", "duplicated in the set"),
     };
-    Trial::test(
+    test!(
         format!("service {seed}: {method:?}{kind}"),
         move || match method {
             Method::Retries => expect(seed, "-n requests -t 16s", 0, "request points"),
@@ -74,7 +80,7 @@ pub fn trial(seed: u64) -> Trial {
 }
 
 /// A worker that no client depends on never starts again after a kill. Its exits are excused, but it has not recovered.
-pub fn crash_loop() -> Result<(), Failed> {
+fn a_crash_loop_is_no_recovery() -> Result<(), Failed> {
     let worker =
         "[role.worker]\nstart = \"sh -c 'sleep 0.4; mkdir {{ data }}/lock && exec sleep 600' {{ db.http }}\"";
     expect_with(
@@ -87,7 +93,7 @@ pub fn crash_loop() -> Result<(), Failed> {
 }
 
 /// If the request were given up and repeated, its first attempt could reset the data during the test.
-pub fn slow_setup() -> Result<(), Failed> {
+fn a_slow_setup_is_awaited() -> Result<(), Failed> {
     let role =
         "setup = 'POST /slow'\n[role.slow]\nstart = \"PROGRAM {{ tcp.listen }}\"\nsetup = 'POST /slow'";
     expect_with(role, 0, "-n none -t 2s", 0, "slow: n4")

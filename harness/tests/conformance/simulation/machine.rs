@@ -23,7 +23,7 @@ use perjury_runtime::{Scheduler as _, thread};
 use super::connection::TRANSPORT;
 use super::scheduler::{ProcessId, State};
 use super::world::world;
-use crate::os::Stdio;
+use crate::conformance::os::Stdio;
 
 /// The name of the program in a system file. It is an empty file in the test's folder.
 pub const PROGRAM: &str = "./simulated";

@@ -24,7 +24,7 @@ use perjury_runner::{Notice, Phase};
 use perjury_runtime::thread;
 use perjury_verdict::{Observations, Summary, decide};
 
-use crate::folder::{OUTPUT, RUNS};
+use crate::conformance::folder::{OUTPUT, RUNS};
 pub use machine::PROGRAM;
 use world::{Programs, World};
 
@@ -45,6 +45,8 @@ pub struct Simulation<'a> {
     pub interrupt_after: Option<Duration>,
     /// The control node measures that its work takes this many times its processor time.
     pub slowdown: u32,
+    /// A run gets a report if its seed is a multiple of this.
+    pub report_period: u64,
 }
 
 impl<'a> Simulation<'a> {
@@ -54,6 +56,7 @@ impl<'a> Simulation<'a> {
             programs,
             interrupt_after: None,
             slowdown: 1,
+            report_period: 1,
         }
     }
 
@@ -64,6 +67,7 @@ impl<'a> Simulation<'a> {
         let options = RunOptions {
             store: self.folder.join(RUNS),
             check_limit: CHECK_LIMIT,
+            writes_reports: spec.seed.is_multiple_of(self.report_period),
             events: self.events(Arc::clone(&notes)),
         };
         perjury_external::simulation::install(&machine::SimulatedMachine);

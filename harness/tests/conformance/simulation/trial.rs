@@ -14,7 +14,7 @@ use perjury_runner::exit;
 
 use super::world::World;
 use super::{PROGRAM, Simulation, machine};
-use crate::folder::OUTPUT;
+use crate::conformance::folder::OUTPUT;
 
 impl Simulation<'_> {
     /// Returns the exit code. The report goes to [`OUTPUT`], without the lines that the command line adds.

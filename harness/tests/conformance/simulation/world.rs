@@ -14,8 +14,8 @@ use perjury_runtime::Scheduler as _;
 
 use super::network::Network;
 use super::scheduler::{ProcessId, Scheduler, State};
-use crate::os::Stdio;
-use crate::random::{Random, Stream};
+use crate::conformance::os::Stdio;
+use crate::conformance::random::{Random, Stream};
 
 /// Runs the programs of a system file, given the words after the program's name. Returns the exit code.
 pub type Programs = Rc<dyn Fn(&[String], Stdio) -> io::Result<u8>>;

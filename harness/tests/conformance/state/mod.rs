@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use crate::breakage::{Outage, Symptom};
-use crate::case::{Bug, Case, Workload};
-use crate::habit::Habit;
-use crate::known::{self, Known};
-use crate::load::Load;
-use crate::request::{Command, RESTART, Reply, Request, Versions};
-use crate::truth::{Record, Step, Witness};
+use crate::conformance::breakage::{Outage, Symptom};
+use crate::conformance::case::{Bug, Case, Workload};
+use crate::conformance::habit::Habit;
+use crate::conformance::known::{self, Known};
+use crate::conformance::load::Load;
+use crate::conformance::request::{Command, RESTART, Reply, Request, Versions};
+use crate::conformance::truth::{Record, Step, Witness};
 
 /// No client writes this value.
 const PHANTOM: u64 = 987_654_321;

@@ -1,10 +1,10 @@
 //! The objects of two models: a list of guests with limited room, and a stock that sells out.
 
 use super::State;
-use crate::case::{Bug, Case, Workload};
-use crate::random::{Random, Stream};
-use crate::request::{Command, Reply};
-use crate::truth::Witness;
+use crate::conformance::case::{Bug, Case, Workload};
+use crate::conformance::random::{Random, Stream};
+use crate::conformance::request::{Command, Reply};
+use crate::conformance::truth::Witness;
 
 const ROOM: usize = 6;
 pub const STOCK: usize = 3;

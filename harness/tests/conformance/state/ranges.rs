@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::{Entry, PHANTOM, State, View};
-use crate::case::Bug;
-use crate::request::{Command, Reply};
-use crate::truth::{Step, Witness};
+use crate::conformance::case::Bug;
+use crate::conformance::request::{Command, Reply};
+use crate::conformance::truth::{Step, Witness};
 
 /// What a read saw of each key, for the witnesses.
 #[derive(Default)]

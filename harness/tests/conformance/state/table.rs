@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::State;
-use crate::case::Bug;
-use crate::request::{Command, Reply};
-use crate::truth::Witness;
+use crate::conformance::case::Bug;
+use crate::conformance::request::{Command, Reply};
+use crate::conformance::truth::Witness;
 
 /// A null deletes its key.
 type Changes = BTreeMap<String, Value>;

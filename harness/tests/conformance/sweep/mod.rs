@@ -9,15 +9,15 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::{fmt, io};
 
-use libtest_mimic::{Completion, Trial};
-use perjury_inject::host::allowed;
 use serde::{Deserialize, Serialize};
 
-use crate::campaign::{Campaign, Cases};
-use crate::folder::{Folder, Mode, OUTPUT};
-use crate::outcome::{Mistake, Outcome, Scenario, Truth, Verdict};
-use crate::programs::SWEPT_NODE;
-use crate::random::{Random, Stream};
+use crate::conformance::campaign::{Campaign, Cases};
+use crate::conformance::folder::{Folder, Mode, OUTPUT};
+use crate::conformance::outcome::{Mistake, Outcome, Scenario, Truth, Verdict};
+use crate::conformance::programs::SWEPT_NODE;
+use crate::conformance::random::{Random, Stream};
+use crate::framework::Test;
+use crate::framework::needs::CRASH_STATES;
 use crate::size::size;
 
 /// A busy machine can leave a correct store without a verdict.
@@ -205,17 +205,12 @@ impl Case {
         case
     }
 
-    pub fn into_trial(self) -> Trial {
-        Trial::ignorable_test(self.to_string(), move || {
-            match allowed::disks().and_then(|()| allowed::system_calls()) {
-                Err(reason) if self.setting.has_images() => Ok(Completion::ignored_with(reason)),
-                _ => {
-                    let cases: Cases = vec![Box::new(self)];
-                    Campaign::run(&cases, Mode::Processes)?.check_verdicts(1)?;
-                    Ok(Completion::Completed)
-                }
-            }
-        })
+    pub fn into_test(self) -> Test {
+        let (name, has_images) = (self.to_string(), self.setting.has_images());
+        let cases: Cases = vec![Box::new(self)];
+        let test = test!(name, move || Campaign::run(&cases, Mode::Processes)?
+            .check_verdicts(1));
+        test.needs(has_images.then_some(CRASH_STATES).as_slice())
     }
 }
 
@@ -226,7 +221,7 @@ impl fmt::Display for Case {
 }
 
 /// Seeds that have each command once, or at the full size once for each system.
-pub fn quick_seeds() -> impl Iterator<Item = u64> {
+pub fn first_seeds() -> impl Iterator<Item = u64> {
     0..(COMMANDS.len() * size(1, SYSTEMS.len())) as u64
 }
 

@@ -12,8 +12,8 @@ use perjury_runtime::Instant;
 use serde_json::{Value, json};
 
 use super::{Misbehaviour, Trigger};
-use crate::node::{Message, read_request};
-use crate::os::{self, Port, Stream};
+use crate::conformance::node::{Message, read_request};
+use crate::conformance::os::{self, Port, Stream};
 
 /// The store's own records. Perjury does not take files with this prefix for a node's data.
 pub const REQUESTS: &str = "perjury-requests";

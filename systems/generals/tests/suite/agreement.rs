@@ -4,7 +4,7 @@ use perjury_generals::mutants::MUTANTS;
 use perjury_generals::oral;
 use perjury_generals::{AgreementTally, Campaign, Condition, MessageKind, Strategy};
 
-use crate::size::size;
+use crate::size::{size, sizes};
 
 fn campaign(messages: MessageKind, generals: u16, traitors: usize, agreements: u64) -> Campaign {
     Campaign {
@@ -65,11 +65,11 @@ fn exhaustive_search_finds_the_expected_failure_counts() {
 #[test]
 fn vector_mode_achieves_interactive_consistency() {
     for (messages, generals, traitors) in [(MessageKind::Oral, 4, 1), (MessageKind::Signed, 4, 2)] {
-        let mut campaign = campaign(messages, generals, traitors, size(200, 2_000));
+        let mut campaign = campaign(messages, generals, traitors, sizes(50, 200, 2_000));
         campaign.vector = true;
         let tally = run(&campaign);
         assert_eq!(counterexamples(&tally), Vec::<String>::new());
-        assert!(tally.agreements >= size(200, 2_000));
+        assert!(tally.agreements >= sizes(50, 200, 2_000));
     }
 }
 
@@ -79,7 +79,7 @@ fn loyal_generals_agree_within_the_traitor_bound() {
     let signed = [(3, 1), (4, 2), (5, 2), (6, 3), (7, 4)];
     let cases = oral.map(|case| (MessageKind::Oral, case)).into_iter();
     for (messages, (generals, traitors)) in cases.chain(signed.map(|case| (MessageKind::Signed, case))) {
-        let campaign = campaign(messages, generals, traitors, size(20, 1_000));
+        let campaign = campaign(messages, generals, traitors, sizes(4, 20, 1_000));
         assert_eq!(campaign.too_few(), None);
         let tally = run(&campaign);
         assert_eq!(

@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::size::size;
+use crate::size::sizes;
 
 /// Up to three clients call these functions. Calls take effect when they complete, and some outcomes are falsified.
 fn generate(seed: u64, functions: &[&'static str]) -> History {
@@ -73,7 +73,7 @@ fn generate(seed: u64, functions: &[&'static str]) -> History {
 
 fn compare(built_in: &impl Model, functions: &[&'static str], lines: &str) {
     let (model, options, mut invalid) = (crate::model(lines), Options::default(), 0);
-    let histories = size(1_000, 10_000);
+    let histories = sizes(300, 1_000, 10_000);
     for seed in 0..histories {
         let mut history = generate(seed, functions);
         let expected = check(&history, built_in, &options).verdict;

@@ -6,7 +6,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::size::size;
+use crate::size::sizes;
 
 const SEATS: [i64; 3] = [1, 2, 3];
 
@@ -98,7 +98,7 @@ fn listed_results_are_decided_and_others_never_get_a_wrong_verdict() {
     ];
     let listed = listed.map(|claim| crate::model(&seats(claim)));
     let unlisted = crate::model(&seats("when = 'result in free'"));
-    let (histories, options, mut counts) = (size(1_000, 30_000), Options::default(), [0; 4]);
+    let (histories, options, mut counts) = (sizes(300, 1_000, 30_000), Options::default(), [0; 4]);
     for seed in 0..histories {
         let history = generate(seed);
         let observes = |one: &Operation| one.f.name() != "reset" && one.completion.outcome != Outcome::Info;

@@ -7,7 +7,7 @@ use perjury_core::models::{Model, VersionedRegister};
 use perjury_core::{Finding, History, Method, Operation, Options, Outcome, Verdict};
 
 use crate::revisions::{Flaw, INITIAL, Load, State, apply, as_calls, check_bundled};
-use crate::size::size;
+use crate::size::{size, sizes};
 
 /// Tries every order. Operations that are not `required` may be left out.
 fn is_legal<S>(
@@ -135,7 +135,7 @@ fn the_versioned_register_agrees_with_brute_force() {
     let loads = loads(&functions, &[[1.0, 1.0], [1.0, 0.0], [1.0, 0.5], [0.5, 0.5]]);
     let model = VersionedRegister::new(INITIAL.0);
     compare(
-        size(6_000, 1_000_000),
+        sizes(1_500, 6_000, 1_000_000),
         &loads,
         3,
         |_, history, options| check_bundled(history, options),
@@ -166,7 +166,7 @@ fn own_models_agree_with_brute_force() {
     let loads = loads(&functions, &[[1.0, 1.0], [1.0, 0.0], [0.0, 1.0], [0.0, 0.0]]);
     let models = Vec::from_iter(loads.iter().map(Load::model));
     compare(
-        size(600, 100_000),
+        sizes(150, 600, 100_000),
         &loads,
         1,
         |index, history, options| models[index].check(&as_calls(history), options).finding,

@@ -97,6 +97,7 @@ impl<P: Protocol> Session<'_, P> {
         let options = perjury_engine::RunOptions {
             store: self.options.store.clone().unwrap_or_else(cargo_test::store),
             check_limit: cargo_test::CHECK_LIMIT,
+            writes_reports: true,
             events: Default::default(),
         };
         let repeat: &RunFn = &|setup, wanted| simulate::<P>(watchdog, setup, wanted);

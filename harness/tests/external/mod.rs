@@ -1,0 +1,36 @@
+//! End-to-end tests of external systems: system files, `perjury try`, fault injection and verdicts.
+
+mod basics;
+mod containers;
+mod files;
+mod kinds;
+mod known;
+mod library;
+mod logs;
+mod own_checks;
+mod own_faults;
+mod regressions;
+mod restarts;
+mod search;
+pub mod store;
+mod system;
+mod try_system;
+mod unchanged;
+mod verdicts;
+
+tests! {
+    ..basics::tests();
+    ..containers::tests();
+    ..files::tests();
+    ..known::tests();
+    ..library::tests();
+    ..logs::tests();
+    ..own_checks::tests();
+    ..own_faults::tests();
+    ..regressions::tests();
+    ..restarts::tests();
+    ..search::tests();
+    ..try_system::tests();
+    ..unchanged::tests();
+    ..verdicts::tests();
+}
