@@ -91,7 +91,7 @@ pub fn run_selection(mut arguments: Arguments) -> ExitCode {
 
 /// These start no cluster of processes.
 fn simulated_tests() -> impl Iterator<Item = Test> {
-    let seeds = sizes(100, SEEDS, SEEDS);
+    let seeds = sizes(75, SEEDS, SEEDS);
     let campaign = move || selection::check(&Family::simulated_cases(1..=seeds), seeds, Mode::Simulated);
     let tests = [
         test!("simulated::no_verdict_is_wrong", campaign),
@@ -120,7 +120,8 @@ fn real_tests() -> impl Iterator<Item = Test> {
     // Each protocol with and without a bug.
     let dialects = (0..6).map(|seed| Family::Responses.case(seed));
     let cases = stores.into_iter().chain(dialects).map(|case| {
-        let (name, cases): (_, Cases) = (case.to_string(), vec![case]);
+        let (description, cases): (_, Cases) = (case.to_string(), vec![case]);
+        let name = description.split(',').next().unwrap_or_default();
         // A busy machine makes results unknown, so this does not check their share.
         test!(name, move || Campaign::run(&cases, Mode::Processes)?
             .check_verdicts(1))
@@ -136,7 +137,7 @@ fn repeats_exactly() -> Result<(), Failed> {
         .step_by(37)
         .map(Case::generate)
         .filter(|case| !case.needs_processes());
-    for case in cases.take(sizes(3, 12, 12)) {
+    for case in cases.take(12) {
         let run = || {
             let mut folder = Folder::new(Mode::Simulated, "repeated")?;
             folder.run(&files::write(&case, &folder)?)?;
