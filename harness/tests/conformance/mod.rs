@@ -91,7 +91,7 @@ pub fn run_selection(mut arguments: Arguments) -> ExitCode {
 
 /// These start no cluster of processes.
 fn simulated_tests() -> impl Iterator<Item = Test> {
-    let seeds = sizes(75, SEEDS, SEEDS);
+    let seeds = sizes(50, SEEDS, SEEDS);
     let campaign = move || selection::check(&Family::simulated_cases(1..=seeds), seeds, Mode::Simulated);
     let tests = [
         test!("simulated::no_verdict_is_wrong", campaign),

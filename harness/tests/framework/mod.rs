@@ -86,10 +86,13 @@ impl Test {
     }
 
     fn run(self) -> Result<Completion, Failed> {
-        match self.needs.iter().find_map(|need| need.check().err()) {
-            Some(reason) => Ok(Completion::ignored_with(reason)),
-            None => (self.body)().map(|()| Completion::Completed),
+        if let Some(reason) = self.needs.iter().find_map(|need| need.check().err()) {
+            return Ok(Completion::ignored_with(reason));
         }
+        // A panic and the library's rerun command take the test's name from its thread.
+        let thread = std::thread::Builder::new().name(self.name).spawn(self.body)?;
+        let result = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+        result.map(|()| Completion::Completed)
     }
 
     pub fn into_trial(self) -> Trial {

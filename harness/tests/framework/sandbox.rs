@@ -95,13 +95,17 @@ impl Sandbox {
                 .map_while(|word| word.split_once('='))
                 .take_while(|(name, _)| name.starts_with(|first: char| first.is_ascii_uppercase())),
         );
-        let mut command = clean_command(program);
         let inherited = std::env::var("PATH").unwrap_or_default();
+        let search_path = format!("{}/bin:{inherited}", self.root.path().display());
+        // With a name and another `PATH`, the standard library would fork this large process.
+        let mut paths = std::env::split_paths(&search_path).map(|folder| folder.join(&program));
+        let mut command = clean_command(paths.find(|path| path.is_file()).expect("the program exists"));
         command
+            .arg0(program.as_ref())
             .args(&words[variables.len()..])
             .current_dir(self.folder())
             .env_remove("CI")
-            .env("PATH", format!("{}/bin:{inherited}", self.root.path().display()))
+            .env("PATH", search_path)
             .env("TMPDIR", self.root.path().join("tmp"))
             .env(MARKER, self.root.path())
             .envs(variables);

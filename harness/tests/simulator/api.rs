@@ -146,7 +146,7 @@ fn a_failure_reproduces_from_its_seed_its_file_and_with_one_thread() {
     let report = failure("volatile");
     assert!(report.html_path().unwrap().is_file());
     assert!(report.to_string().contains(&format!(
-        "PERJURY_SEED={} cargo test -p perjury-sim -- --exact a_failure",
+        "PERJURY_SEED={} cargo test -p perjury -- --exact simulator::api::a_failure",
         report.seed()
     )));
     let plan = report.plan_path().unwrap();
