@@ -12,7 +12,7 @@ use perjury_workloads::Call;
 /// A cluster of the program under test.
 pub fn config(system: &str, nodes: u16, folder: &Path) -> ClusterConfig {
     let mut config = ClusterConfig::new(system, nodes, folder.join("nodes"));
-    config.program = Some(PathBuf::from(env!("CARGO_BIN_EXE_perjury")));
+    config.program = Some(crate::framework::program());
     config.data = Some(folder.to_owned());
     config
 }

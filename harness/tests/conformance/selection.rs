@@ -85,7 +85,7 @@ pub fn tests() -> Result<Vec<Test>, Failed> {
             cases.extend(seeds.map(|seed| Family::Responses.case(seed)));
         }
     }
-    tests.retain(|test| pattern.is_match(&test.name));
+    tests.retain(|test| pattern.is_match(test.name.rsplit("::").next().unwrap_or_default()));
     cases.retain(|case| pattern.is_match(&case.to_string()));
     if !cases.is_empty() {
         tests.push(test!("campaign", move || match &*mode {
