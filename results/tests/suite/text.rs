@@ -40,6 +40,18 @@ fn a_violation_is_understood_without_colour() {
 }
 
 #[test]
+fn operations_are_counted_by_outcome() {
+    use perjury_core::Outcome::{Fail, Info, Ok};
+    let mut evidence = run(&invalid_sample());
+    let operations = &mut evidence.history.operations;
+    operations.truncate(6);
+    for (operation, outcome) in operations.iter_mut().zip([Ok, Ok, Ok, Fail, Info, Info]) {
+        operation.completion.outcome = outcome;
+    }
+    assert_eq!(evidence.count_outcomes(), [3, 1, 2]);
+}
+
+#[test]
 fn a_violation_names_the_sql_isolation_level() {
     let mut evidence = run(&invalid_sample());
     let text = "begin = 'begin isolation level repeatable read'";

@@ -357,6 +357,14 @@ fn an_incomplete_restart_is_a_gap_unless_it_failed() {
 }
 
 #[test]
+fn a_read_that_all_nodes_served_does_not_need_the_leader() {
+    let leader: Change = |run| run.test.nodes = 3;
+    let served: Change = |run| run.requests.served_everywhere = [("read".to_owned(), 0)].into();
+    assert_eq!(verdict(&[reads, leader]).outcome, RunOutcome::Unknown);
+    assert_eq!(verdict(&[reads, leader, served]).outcome, RunOutcome::Invalid);
+}
+
+#[test]
 fn a_store_is_not_taken_for_the_leader_of_its_service() {
     let store: Change = |run| (run.test.nodes, run.test.backends) = (3, [Node(3)].into());
     assert_eq!(verdict(&[reads, store]).outcome, RunOutcome::Invalid);

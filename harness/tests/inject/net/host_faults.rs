@@ -9,6 +9,8 @@ use perjury_inject::host::supervisor::{self, LostWrites, Report, SupervisorComma
 use perjury_inject::host::{Supervised, allowed};
 use tempfile::TempDir;
 
+use crate::framework::eventually;
+
 tests! {
     []: a_program_that_is_paused_before_exec_can_be_killed;
     [Probe(allowed::clocks), Probe(requirements)]: timed_waits_follow_the_skewed_clock;
@@ -332,8 +334,9 @@ for index in range(1500):
 os.rename('0', 'first'); os.fsync(write('first', 1))";
     let mut script = Script::start(script, true);
     script.reach("end");
-    let open = std::fs::read_dir(format!("/proc/{}/fd", script.supervisor.id()));
-    assert!(open.expect("its descriptors").count() < 1100);
+    let open = || std::fs::read_dir(format!("/proc/{}/fd", script.supervisor.id()));
+    // The kernel releases a closed file in the background.
+    assert!(eventually(|| open().expect("its descriptors").count() < 1100));
     assert_eq!((script.crash().files, script.read("first").len()), (1499, 2));
 }
 

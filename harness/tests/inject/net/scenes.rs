@@ -346,10 +346,16 @@ fn packets_are_lost_duplicated_and_cut(stage: &mut Stage) {
 
 /// How far a node's wall clock is ahead of ours, in seconds.
 fn ahead(stage: &mut Stage, node: u16) -> i64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let ours = since.expect("after 1970").as_millis() as i64;
-    let theirs: i64 = stage.ask(node, "time").parse().expect("a number");
-    (theirs - ours + 500).div_euclid(1000)
+    let mut seconds = 0;
+    // A slow response would be rounded to the wrong second.
+    until("the node responds quickly", || {
+        let (asked, since) = (Instant::now(), SystemTime::UNIX_EPOCH.elapsed());
+        let ours = since.expect("after 1970").as_millis() as i64;
+        let theirs: i64 = stage.ask(node, "time").parse().expect("a number");
+        seconds = (theirs - ours + 500).div_euclid(1000);
+        asked.elapsed() < Duration::from_millis(400)
+    });
+    seconds
 }
 
 fn wall_clocks_are_skewed_and_reset(stage: &mut Stage) {

@@ -150,6 +150,20 @@ fn redirects_and_sentinels_map_announced_addresses_to_real_ones() {
 }
 
 #[test]
+fn a_key_that_is_being_migrated_is_requested_from_its_new_node() {
+    let (new, received) = server(&["+OK\r\n", "+OK\r\n"]);
+    let (old, _) = server(&["-ASK 7 10.0.0.1:6379\r\n"]);
+    let mut client = open(&Settings {
+        announced: [("10.0.0.1:6379".to_owned(), new.to_string())].into(),
+        ..Settings::default()
+    })
+    .expect("a client");
+    let asked = ask(&mut *client, format!("redis://{old}"), "SET k0 7");
+    assert!(matches!(asked, Exchange::Answered(_)), "{asked:?}");
+    assert_eq!(received.try_iter().collect::<Vec<_>>(), ["ASKING", "SET k0 7"]);
+}
+
+#[test]
 fn a_running_service_cannot_redirect_to_another_host() {
     let (old, _) = server(&["-MOVED 7 other.invalid:6379\r\n"]);
     let text = format!("[client]\nurl = 'redis://{old}'\nread = 'GET {{{{ key }}}}'");
