@@ -10,6 +10,19 @@ use crate::faults::failpoint::During;
 use crate::faults::partition;
 use crate::target::{Node, Target, check_target};
 
+/// The most faults in a plan: several days at the default interval. A generator stops as soon as it has more.
+pub(crate) const MAX_FAULTS: usize = 200_000;
+
+/// Rejects a plan with this many faults if they are too many.
+pub(crate) fn check_size(faults: usize) -> Result<(), String> {
+    if faults <= MAX_FAULTS {
+        return Ok(());
+    }
+    Err(format!(
+        "the plan has more than {MAX_FAULTS} faults\nhint: use a shorter --time-limit with several --runs, or a longer --interval"
+    ))
+}
+
 /// A fault schedule. It is generated from a seed and stored with the run, and `--plan` reads it back.
 ///
 /// ```json
@@ -180,6 +193,7 @@ impl Plan {
     /// # Errors
     /// The first invalid step.
     pub fn validate(&self, nodes: u16) -> Result<(), PlanError> {
+        check_size(self.faults().count()).map_err(|problem| PlanError { step: None, problem })?;
         let mut last_ms = 0;
         let mut healed: BTreeMap<u32, bool> = BTreeMap::new();
         for (position, step) in self.steps.iter().enumerate() {

@@ -53,6 +53,8 @@ pub enum HarnessErrorKind {
     DiskFull,
     /// A simulated disk gave an error that no fault asked for, or could not apply a power failure.
     DiskFailed,
+    /// A response, a log, the clients' memory or the number of open files reached its limit.
+    OverLimit,
     /// The run's files could not be written or read.
     Storage,
     /// Any other error, or a kind that a later version wrote.

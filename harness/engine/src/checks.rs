@@ -14,12 +14,29 @@ use perjury_workloads::{Workload, prefix};
 
 use crate::environment::Environment;
 use crate::error::{Error, Result};
+use crate::events::Events;
 use crate::timing;
 
 /// The default budget, with a time limit of `limit`.
 pub fn budget_within(limit: Duration) -> Budget {
     let began = Instant::now();
     Budget::default().within(limit, move || began.elapsed())
+}
+
+/// How long a check goes on after an interrupt. CI runners and container runtimes kill a program ten seconds after their signal.
+pub const AFTER_INTERRUPT: Duration = Duration::from_secs(5);
+
+/// The checker's options for a run whose time limit also ends soon after an interrupt.
+pub(crate) fn interruptible_options(limit: Duration, events: &Events) -> CheckOptions {
+    let (began, events) = (Instant::now(), events.clone());
+    let elapsed = move || match events.interrupted_at() {
+        Some(at) if at.elapsed() > AFTER_INTERRUPT => limit.saturating_add(began.elapsed()),
+        _ => began.elapsed(),
+    };
+    CheckOptions {
+        budget: Budget::default().within(limit, elapsed),
+        ..options_within(limit)
+    }
 }
 
 /// The checker's options for a run.

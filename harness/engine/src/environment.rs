@@ -23,6 +23,7 @@ use crate::events::{Event, Events};
 use crate::executed::ExecutedTest;
 use crate::expect::Expectation;
 use crate::full_disk;
+use crate::limits::LimitWatcher;
 use crate::load::LoadMonitor;
 use crate::log_watcher::LogWatcher;
 use crate::profile::Profile;
@@ -155,6 +156,8 @@ pub struct RunContext<'a> {
     time_zero: Instant,
     /// Set for external systems in real time.
     log_watcher: Option<LogWatcher>,
+    /// Set for processes in real time.
+    limit_watcher: Option<LimitWatcher>,
     /// A folder whose file system was full when something failed.
     full_disk: Option<PathBuf>,
     pub(crate) early_warning: EarlyWarning,
@@ -172,6 +175,8 @@ impl<'a> RunContext<'a> {
             monitor: (record.environment != "sim").then(LoadMonitor::start),
             log_watcher: (record.is_external() && !perjury_runtime::is_simulated())
                 .then(|| LogWatcher::start(logs.clone())),
+            limit_watcher: (record.environment != "sim" && !perjury_runtime::is_simulated())
+                .then(|| LimitWatcher::start(logs.clone(), events.clone())),
             logs,
             events,
             check_limit,
@@ -190,6 +195,10 @@ impl<'a> RunContext<'a> {
             self.events.note(format_args!(
                 "warning: the times of some log lines were not recorded: {error}"
             ));
+        }
+        if let Some(error) = self.limit_watcher.take().and_then(LimitWatcher::finish) {
+            // It is the cause of any others.
+            finished.harness_errors.insert(0, error);
         }
         finished.measure_outage();
         finished.test.value_size = record.load.value_size.unwrap_or(0);

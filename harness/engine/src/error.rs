@@ -73,6 +73,8 @@ pub struct StartError {
     pub message: String,
     /// Whether a deadline was missed, which an overloaded machine can explain.
     pub is_timeout: bool,
+    /// Whether the user ended the start, which is no harness error.
+    pub is_interrupted: bool,
 }
 
 impl StartError {
@@ -81,14 +83,23 @@ impl StartError {
         StartError {
             message,
             is_timeout: false,
+            is_interrupted: false,
         }
     }
 
     /// A missed deadline.
     pub fn timeout(message: String) -> Self {
         StartError {
-            message,
             is_timeout: true,
+            ..Self::new(message)
+        }
+    }
+
+    /// An interrupt.
+    pub fn interrupted() -> Self {
+        StartError {
+            is_interrupted: true,
+            ..Self::new("interrupted".to_owned())
         }
     }
 

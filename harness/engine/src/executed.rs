@@ -68,7 +68,10 @@ impl ExecutedTest {
     /// A run whose cluster did not start.
     pub fn not_started(runner: Runner, error: &StartError) -> Self {
         let mut finished = runner.finish();
-        finished.harness_errors.push(error.to_harness_error());
+        match error.is_interrupted {
+            true => finished.interrupted = true,
+            false => finished.harness_errors.push(error.to_harness_error()),
+        }
         ExecutedTest::of(finished)
     }
 }

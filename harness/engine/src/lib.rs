@@ -28,6 +28,7 @@ mod executed;
 mod expect;
 mod full_disk;
 mod header;
+pub mod limits;
 mod load;
 pub mod log_reports;
 mod log_watcher;

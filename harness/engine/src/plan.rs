@@ -1,6 +1,8 @@
 //! Turns a spec into a test record, which has everything needed to run and replay the test.
 
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,6 +17,9 @@ use crate::spec::{Target, TestSpec};
 use crate::timing::{self, Timing};
 use crate::{checks, record};
 
+/// The size of the largest plan file.
+const MAX_PLAN_BYTES: u64 = 128 << 20;
+
 /// Plans the test that a spec asks for.
 ///
 /// # Errors
@@ -24,6 +29,8 @@ pub fn plan(environment: &dyn Environment, spec: &TestSpec) -> Result<TestRecord
     let spec = &timing::with_recording_defaults(spec);
     let expected = Expectation::new(spec.expect, spec.isolation)?;
     let mut record = record::of_spec(spec)?;
+    // Planning takes time and memory in proportion to the time limit.
+    perjury_runner::Options::validate_limit("time limit", record.time_limit_ms).map_err(Error::usage)?;
     record.expected = expected.registers;
     record.isolation = expected.isolation.map(|level| level.to_string());
     let external = matches!(spec.target, Target::External { .. });
@@ -202,7 +209,12 @@ pub fn never_planned(record: &TestRecord) -> Vec<&str> {
 /// into the record.
 fn read_plan(file: &Path, record: &mut TestRecord) -> Result<(Plan, bool)> {
     let usage = |problem: String| Error::Usage(format!("{}: {problem}", file.display()));
-    let text = std::fs::read_to_string(file).map_err(|error| usage(error.to_string()))?;
+    let text = File::open(file)
+        .and_then(|file| std::io::read_to_string(file.take(MAX_PLAN_BYTES + 1)))
+        .map_err(|error| usage(error.to_string()))?;
+    if text.len() as u64 > MAX_PLAN_BYTES {
+        return Err(usage(format!("a plan has at most {} MiB", MAX_PLAN_BYTES >> 20)));
+    }
     let text = text.trim_start_matches('\u{feff}');
     let mut json: serde_json::Value = serde_json::from_str(text).map_err(|error| usage(error.to_string()))?;
     let [program, focus] = ["program", "crash_focus"].map(|key| json.as_object_mut()?.remove(key));

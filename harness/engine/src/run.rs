@@ -81,6 +81,11 @@ pub fn execute(
         None => writer.write_observations(&ran.finished),
     };
     let mut decision = Decision::new(environment, &record, &ran.finished, options)?;
+    if events.interrupted_at().is_some() && !ran.finished.interrupted {
+        ran.finished.interrupted = true;
+        observed = writer.write_observations(&ran.finished);
+        decision = decision.update(&record, &ran.finished);
+    }
     if let Some(recording) = ran.recording.take() {
         if matches!(decision.summary.outcome, RunOutcome::Valid | RunOutcome::Unknown)
             && let Some(finding) = crash_states::search(

@@ -52,7 +52,8 @@ impl Decision {
         run: &FinishedTest,
         options: &RunOptions,
     ) -> Result<Self> {
-        let (began, check) = (Instant::now(), checks::options_within(options.check_limit));
+        let began = Instant::now();
+        let check = checks::interruptible_options(options.check_limit, &options.events);
         // A simulated run may have a workload that its record does not describe in full.
         let checked =
             if record.environment != "sim" || record.expected.is_some() || record.isolation.is_some() {

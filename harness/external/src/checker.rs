@@ -18,6 +18,7 @@ use perjury_engine::RunContext;
 use perjury_engine::event_loop::Interrupter;
 use perjury_inject::host::command::{Commands, Output};
 use perjury_inject::host::guard::Guard;
+use perjury_inject::host::output::MAX_BYTES;
 use perjury_inject::host::spawn;
 use perjury_runner::{FinishedTest, exit};
 use perjury_workloads::{Anomaly, AnomalyKind, Gap, GapKind, signature_of};
@@ -81,14 +82,17 @@ pub(super) fn run_own_checker(
         return None;
     }
     let interrupted = Arc::new(AtomicBool::new(false));
-    // After an earlier interrupt, the user is waiting for this check.
-    if !finished.interrupted {
+    let mut limit = context.check_limit;
+    if finished.interrupted {
+        // The user is waiting for this check.
+        limit = limit.min(perjury_engine::checks::AFTER_INTERRUPT);
+    } else {
         let flag = Arc::clone(&interrupted);
         let interrupter = Interrupter::new(move || flag.store(true, Ordering::Relaxed));
         context.events.send(perjury_engine::Event::Running(&interrupter));
     }
     let history = &finished.history;
-    let (verdict, lines) = run_until(system_file, table, history, context.check_limit, &interrupted)
+    let (verdict, lines) = run_until(system_file, table, history, limit, &interrupted)
         .unwrap_or_else(|why| (Verdict::Unknown, vec![why]));
     finished.observations.interrupted |= interrupted.load(Ordering::Relaxed);
     let witness =
@@ -175,6 +179,12 @@ fn run_until(
         Some(_) => {
             message.clear();
             (Verdict::Unknown, None)
+        }
+        None if output.is_too_long => {
+            return Err(format!(
+                "The checker wrote more than the limit of {} MiB.",
+                MAX_BYTES >> 20
+            ));
         }
         None if !output.timed_out => return Err("The checker was killed by a signal.".to_owned()),
         None => {

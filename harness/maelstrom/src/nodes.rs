@@ -1,7 +1,7 @@
 //! The nodes' processes, and the lines that they read and write.
 
 use std::fs::OpenOptions;
-use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
+use std::io::{BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Sender};
@@ -12,6 +12,7 @@ use nix::unistd::Pid;
 use perjury_nemesis::Node;
 
 use perjury_inject::host::guard::Guard;
+use perjury_inject::host::output::{MAX_BYTES, lines};
 use perjury_inject::host::{command, spawn};
 
 /// How long a node whose output has ended may take to exit.
@@ -29,6 +30,8 @@ pub const DATA: &str = "PERJURY_DATA";
 pub enum NodeOutput {
     /// It wrote a line.
     Line(String),
+    /// It wrote a line of more than [`MAX_BYTES`].
+    TooLong,
     /// Its standard output was closed.
     Ended,
 }
@@ -101,18 +104,19 @@ impl Nodes {
         let start = self.starts[position];
         let output = process.stdout.take();
         std::thread::spawn(move || {
-            let lines = output
-                .map(BufReader::new)
-                .into_iter()
-                .flat_map(|output| output.split(b'\n'));
-            for line in lines
-                .map_while(Result::ok)
-                .filter(|line| !line.trim_ascii().is_empty())
-            {
-                hear(
-                    start,
-                    NodeOutput::Line(String::from_utf8_lossy(&line).into_owned()),
-                );
+            let output = output.map(BufReader::new).into_iter();
+            for line in output.flat_map(|output| lines(output, MAX_BYTES)) {
+                match line {
+                    Ok(line) if line.trim_ascii().is_empty() => {}
+                    Ok(line) => hear(
+                        start,
+                        NodeOutput::Line(String::from_utf8_lossy(&line).into_owned()),
+                    ),
+                    Err(error) if error.kind() == ErrorKind::FileTooLarge => {
+                        return hear(start, NodeOutput::TooLong);
+                    }
+                    Err(_) => break,
+                }
             }
             hear(start, NodeOutput::Ended);
         });
@@ -206,7 +210,7 @@ impl Nodes {
         let mut file = std::fs::File::open(self.log(node))?;
         file.seek(SeekFrom::Start(from(file.metadata()?.len())))?;
         let mut bytes = Vec::new();
-        file.read_to_end(&mut bytes)?;
+        file.take(MAX_BYTES as u64).read_to_end(&mut bytes)?;
         Ok(bytes)
     }
 

@@ -253,6 +253,20 @@ impl Options {
         }
     }
 
+    /// Checks one of the limits on time.
+    ///
+    /// # Errors
+    /// If it is out of range.
+    pub fn validate_limit(name: &str, limit_ms: u64) -> Result<(), OptionsError> {
+        const YEAR_MS: u64 = 365 * 24 * 3_600_000;
+        if (1..=YEAR_MS).contains(&limit_ms) {
+            return Ok(());
+        }
+        Err(OptionsError(format!(
+            "the {name} is {limit_ms} ms; expected at least 1 ms and at most a year"
+        )))
+    }
+
     /// Checks the options and the plan.
     ///
     /// # Errors
@@ -280,12 +294,7 @@ impl Options {
             ("recovery limit", self.recovery_limit_ms),
             ("start limit", self.start_limit_ms),
         ] {
-            const YEAR_MS: u64 = 365 * 24 * 3_600_000;
-            if limit_ms == 0 || limit_ms > YEAR_MS {
-                return wrong(format!(
-                    "the {name} is {limit_ms} ms; expected at least 1 ms and at most a year"
-                ));
-            }
+            Self::validate_limit(name, limit_ms)?;
         }
         plan.validate(self.nodes)
             .and_then(|()| match self.external {

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use perjury_engine::{Event, Events, RunOptions, TestSpec};
+use perjury_engine::{Events, RunOptions, TestSpec};
 use perjury_inject::host::spawn;
 use perjury_runner::exit;
 use perjury_search::{FinishedRun, Launcher};
@@ -56,15 +56,15 @@ fn run_job(store: PathBuf) -> Result<FinishedRun, CommandError> {
     let Job { spec, check_limit } =
         serde_json::from_slice(std::io::read_to_string(std::io::stdin())?.as_bytes())
             .map_err(CommandError::harness)?;
-    // The guard outlives the cluster, so that an interrupt does not end the check of its history.
-    let guard = Mutex::new(None);
-    let events = Events::new(move |event| {
-        if let Event::Running(interrupter) = event {
-            let interrupter = interrupter.clone();
-            *guard.lock().unwrap_or_else(PoisonError::into_inner) =
-                InterruptGuard::new(move || interrupter.interrupt()).ok();
+    let events = Events::default();
+    let _armed = InterruptGuard::new({
+        let events = events.clone();
+        move || {
+            if !events.interrupt() {
+                std::process::exit(exit::INTERRUPTED.into());
+            }
         }
-    });
+    })?;
     let options = RunOptions {
         store,
         check_limit,

@@ -1,9 +1,13 @@
-//! Ctrl-C handling: the first stops the run cleanly, and the second exits immediately.
+//! Handles Ctrl-C, SIGTERM and SIGHUP alike: the first stops the run cleanly, and the second exits immediately.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
 
+use perjury_engine::{record, store_history};
+use perjury_results::TestRecord;
 use perjury_runner::exit;
+use perjury_verdict::{Observations, decide};
 
 use super::CommandError;
 
@@ -11,7 +15,10 @@ type Interrupt = Arc<dyn Fn() + Send + Sync>;
 
 /// The handlers of the living guards. Ctrl-C calls the newest.
 static HANDLERS: Mutex<Vec<Interrupt>> = Mutex::new(Vec::new());
-static INTERRUPTED: AtomicBool = AtomicBool::new(false);
+static INTERRUPTED_AT: OnceLock<Instant> = OnceLock::new();
+
+/// Signals within this time count as one. `timeout` signals both its child and its process group.
+const SAME_SIGNAL: Duration = Duration::from_millis(500);
 
 /// While it lives, Ctrl-C calls what it was made with. A second one ends this process at once, and the guard takes
 /// the nodes away. One may live within another, or replace it.
@@ -31,6 +38,12 @@ impl InterruptGuard {
         handlers().push(Arc::clone(&handler));
         Ok(InterruptGuard { handler })
     }
+
+    /// For a phase that has no run to interrupt: Ctrl-C calls [`exit_with_empty_run`].
+    pub fn without_run(store: &Path) -> Result<Self, CommandError> {
+        let store = store.to_owned();
+        Self::new(move || exit_with_empty_run(&store))
+    }
 }
 
 impl Drop for InterruptGuard {
@@ -47,7 +60,28 @@ impl Drop for InterruptGuard {
 
 /// Whether Ctrl-C was pressed.
 pub fn is_interrupted() -> bool {
-    INTERRUPTED.load(Ordering::SeqCst)
+    INTERRUPTED_AT.get().is_some()
+}
+
+/// Stores an interrupted run without a history, so that a CI job finds a verdict and a JUnit file, and exits.
+pub fn exit_with_empty_run(store: &Path) {
+    let test = TestRecord {
+        system: "unknown".to_owned(),
+        ..record::of_history("interrupted".to_owned(), Some("none"))
+    };
+    let run = Observations {
+        interrupted: true,
+        ..Observations::default()
+    };
+    let verdict = decide(&run, Default::default()).to_record(&run, &test.id, Duration::ZERO);
+    match store_history(store, &test, &verdict, None, None, &[]) {
+        Ok((folder, _)) => say!(
+            "interrupted: nothing was checked; see {}",
+            folder.path().display()
+        ),
+        Err(error) => say!("interrupted; error: {error}"),
+    }
+    std::process::exit(exit::INTERRUPTED.into())
 }
 
 fn handlers() -> MutexGuard<'static, Vec<Interrupt>> {
@@ -55,7 +89,11 @@ fn handlers() -> MutexGuard<'static, Vec<Interrupt>> {
 }
 
 fn on_interrupt() {
-    let first = !INTERRUPTED.swap(true, Ordering::SeqCst);
+    let first = !is_interrupted();
+    let since = INTERRUPTED_AT.get_or_init(Instant::now);
+    if !first && since.elapsed() < SAME_SIGNAL {
+        return;
+    }
     match handlers().last() {
         Some(interrupt) if first => interrupt(),
         _ => std::process::exit(i32::from(exit::INTERRUPTED)),
@@ -63,7 +101,7 @@ fn on_interrupt() {
 }
 
 /// Calls `interrupt` once a time has passed, if one is given.
-pub fn after(limit: Option<std::time::Duration>, interrupt: impl FnOnce() + Send + 'static) {
+pub fn after(limit: Option<Duration>, interrupt: impl FnOnce() + Send + 'static) {
     if let Some(limit) = limit {
         std::thread::spawn(move || {
             std::thread::sleep(limit);

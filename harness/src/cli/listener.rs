@@ -6,12 +6,17 @@ use std::time::Duration;
 use perjury_engine::{Event, Events, RunOptions};
 use perjury_maelstrom::parse_settings;
 use perjury_results::TestRecord;
+use perjury_runner::{Notice, Phase};
 
-use super::interrupt::InterruptGuard;
+use super::interrupt::{InterruptGuard, exit_with_empty_run};
 use super::progress::ProgressDisplay;
 use super::store::StoreArg;
+use super::{CommandError, heartbeat};
 
 const INTERRUPTED: &str = "interrupted: healing faults, stopping, and checking the history so far; press Ctrl-C again to quit at once";
+
+const STARTING: &str = "waiting for the cluster to serve";
+const CHECKING: &str = "checking and storing the run";
 
 /// How much of a run's progress is shown. Its seed and all notes always are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +39,6 @@ impl Detail {
 #[derive(Default)]
 struct State {
     progress: Option<ProgressDisplay>,
-    armed: Option<InterruptGuard>,
     introduced: bool,
 }
 
@@ -48,6 +52,15 @@ pub fn run_options(store: &StoreArg, check_limit: Duration, detail: Detail) -> R
     }
 }
 
+/// While the guard lives, Ctrl-C ends the test that has these options, in whichever phase, and leaves a verdict.
+pub fn arm(options: &RunOptions) -> Result<InterruptGuard, CommandError> {
+    let RunOptions { store, events, .. } = options.clone();
+    InterruptGuard::new(move || match events.interrupt() {
+        true => say!("{INTERRUPTED}"),
+        false => exit_with_empty_run(&store),
+    })
+}
+
 /// Prints events.
 pub fn events(detail: Detail) -> Events {
     let state = Mutex::new(State::default());
@@ -55,6 +68,7 @@ pub fn events(detail: Detail) -> Events {
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
         match event {
             Event::Started(record, introduction) => {
+                heartbeat::set_activity(STARTING);
                 let is_first = !std::mem::replace(&mut state.introduced, true);
                 if let Some(line) = introduction.filter(|_| is_first && detail != Detail::Quiet) {
                     say!("{line}");
@@ -67,20 +81,25 @@ pub fn events(detail: Detail) -> Events {
                 Some(progress) => progress.print(line),
                 None => say!("{line}"),
             },
-            Event::Running(interrupter) => {
-                let interrupter = interrupter.clone();
-                let guard = InterruptGuard::new(move || {
-                    say!("{INTERRUPTED}");
-                    interrupter.interrupt();
-                });
-                state.armed = guard.inspect_err(|error| say!("warning: {error}")).ok();
+            Event::Running(_) => {}
+            Event::Notice(notice) => {
+                if let Notice::Phase { phase, .. } = notice {
+                    heartbeat::set_activity(match phase {
+                        Phase::Start => STARTING,
+                        Phase::Main => "running the test",
+                        Phase::Heal => "healing faults",
+                        Phase::Recover => "waiting for the cluster to recover",
+                        Phase::Final => "waiting for the final reads",
+                        Phase::Done => CHECKING,
+                    });
+                }
+                state
+                    .progress
+                    .iter_mut()
+                    .for_each(|progress| progress.on_notice(notice));
             }
-            Event::Notice(notice) => state
-                .progress
-                .iter_mut()
-                .for_each(|progress| progress.on_notice(notice)),
             Event::Stopped => {
-                state.armed = None;
+                heartbeat::set_activity(CHECKING);
                 state.progress.take().iter().for_each(ProgressDisplay::finish);
             }
         }

@@ -5,6 +5,7 @@ macro_rules! say {
     ($($text:tt)*) => {{
         let text = perjury_checker::words::sanitize_lines(&format!($($text)*)) + "\n";
         let _ = std::io::Write::write_all(&mut std::io::stderr().lock(), text.as_bytes());
+        $crate::cli::heartbeat::note_output();
     }};
 }
 
@@ -21,6 +22,7 @@ mod explore;
 mod export;
 mod generals;
 mod generate;
+mod heartbeat;
 mod help;
 mod hunt;
 mod ignored;
@@ -102,6 +104,7 @@ fn dispatch() -> Outcome {
     {
         return child::main(store.into());
     }
+    heartbeat::start();
     let asks_for_short_help = std::env::args_os().any(|word| word == "-h");
     let asks_for_main_help = asks_for_short_help || std::env::args_os().any(|word| word == "--help");
     let mut command = options::configure(help::arrange(

@@ -50,6 +50,14 @@ pub struct RegressArgs {
 
 /// Runs every file, and exits with the worst of their codes.
 pub fn regress(args: &RegressArgs) -> Outcome {
+    let children = Children::new(args.check_limit);
+    let _armed = InterruptGuard::new({
+        let children = children.clone();
+        move || {
+            say!("interrupted: checking the current run so far");
+            children.interrupt();
+        }
+    })?;
     let mut files = Vec::new();
     for path in &args.paths {
         files.extend(regression::load(path, args.system.as_deref(), &args.settings)?);
@@ -61,14 +69,6 @@ pub fn regress(args: &RegressArgs) -> Outcome {
             super::systems::announce(&system_file)?;
         }
     }
-    let children = Children::new(args.check_limit);
-    let _armed = InterruptGuard::new({
-        let children = children.clone();
-        move || {
-            say!("interrupted: checking the current run so far");
-            children.interrupt();
-        }
-    })?;
     let seed = args.seed.unwrap_or_else(draw_seed);
     say!("seeds from {seed}; to repeat these runs, add --seed {seed}");
     let events = listener::events(Detail::Quiet);

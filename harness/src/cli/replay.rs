@@ -8,7 +8,7 @@ use perjury_node::BundledSystem;
 use perjury_simulator::{Comparison, ExpectedOutcome, ReplayCase};
 
 use super::args::DrawArgs;
-use super::listener::{Detail, run_options};
+use super::listener::{Detail, arm, run_options};
 use super::parse::duration;
 use super::run_file::{self, RunSource};
 use super::runs::OutputArgs;
@@ -52,6 +52,7 @@ fn hash(text: &str) -> Result<String, String> {
 /// Runs a stored run, a file or a seed again; in simulation, says whether it is the same bit for bit.
 pub fn replay(args: &ReplayArgs) -> Outcome {
     let options = run_options(&args.store, args.check_limit, Detail::of_test(args.output.json));
+    let _armed = arm(&options)?;
     let source = run_file::find(&args.store, &args.run)?;
     if !matches!(source, RunSource::Seed(_)) {
         ignored::warn_except(

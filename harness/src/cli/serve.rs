@@ -89,6 +89,7 @@ pub fn serve(args: &ServeArgs) -> Outcome {
             writeln!(out, "{url}")?;
             out.flush()?;
         }
+        super::heartbeat::set_activity("serving");
         say!("serving {} until interrupted", args.store.dir.display());
         if args.open {
             open(url.as_ref())?;

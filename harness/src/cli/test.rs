@@ -6,7 +6,8 @@ use perjury_node::BundledSystem;
 use perjury_runner::exit;
 
 use super::args::{ALL_SYSTEMS, TestArgs};
-use super::listener::{Detail, run_options};
+use super::interrupt::is_interrupted;
+use super::listener::{Detail, arm, run_options};
 use super::runs::{OutputArgs, print_verdict};
 use super::{CommandError, Outcome, environments, generals, ignored, maelstrom, spec};
 
@@ -92,7 +93,11 @@ fn test_all(args: &TestArgs) -> Outcome {
 fn test_one(args: &TestArgs) -> Outcome {
     let first = args.seed.unwrap_or_else(repeat::draw_seed);
     let options = run_options(&args.store, args.check_limit, Detail::of_test(args.output.json));
+    let _armed = arm(&options)?;
     for run in 0..args.runs {
+        if is_interrupted() {
+            return Ok(exit::INTERRUPTED);
+        }
         if args.runs > 1 {
             say!("run {} of {}", run + 1, args.runs);
         }

@@ -6,6 +6,7 @@ mod files;
 mod kinds;
 mod known;
 mod library;
+mod limits;
 mod logs;
 mod own_checks;
 mod own_faults;
@@ -24,6 +25,7 @@ tests! {
     ..files::tests();
     ..known::tests();
     ..library::tests();
+    ..limits::tests();
     ..logs::tests();
     ..own_checks::tests();
     ..own_faults::tests();

@@ -42,6 +42,9 @@ pub(crate) fn kills(time_limit_ms: u64, generator: &mut FaultGenerator) -> Vec<(
     let may_kill_all = generator.classes.is_empty() || generator.classes.contains(&TargetClass::All);
     let mut kills = Vec::new();
     for round in 0..rounds {
+        if kills.len() > crate::plan::MAX_FAULTS {
+            break;
+        }
         let at_ms = |percent| time_limit_ms / rounds * (100 * round + percent) / 100;
         let mut kill = |period: Range<u64>, target| {
             let crash = Crash::Kill;

@@ -191,7 +191,7 @@ impl Episodes<'_> {
         self.builder.add_upgrade();
         // The next faults need writes that they could lose.
         self.pass(&GAPS[..4]);
-        is_last
+        is_last || self.builder.is_too_long()
     }
 
     fn add_slow_links(&mut self) {

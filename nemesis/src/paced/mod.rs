@@ -11,6 +11,7 @@ mod episodes;
 mod ingredient;
 mod overlap;
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -22,7 +23,7 @@ use crate::faults::catalogue::FaultSort;
 use crate::faults::enums::Fault;
 use crate::faults::generator::FaultGenerator;
 use crate::faults::partition::Shape;
-use crate::plan::{Plan, PlanStep, StepKind};
+use crate::plan::{MAX_FAULTS, Plan, PlanStep, StepKind, check_size};
 use crate::schedule::{Options, draw_subset, plan_rounds, supported_parts, take_upgrades};
 use crate::selection::Nemesis;
 use crate::target::{Node, Target};
@@ -108,8 +109,19 @@ pub struct Pace<'a> {
 /// Returns an empty plan if none of the faults can be long, or with a lagging follower, whose times are fixed.
 ///
 /// # Errors
-/// If a named nemesis is not supported by the environment, the system or the cluster's size.
+/// If a named nemesis is not supported by the environment, the system or the cluster's size, or the plan is too long.
 pub fn paced_plan(
+    nemesis: &Nemesis,
+    options: &Options,
+    pace: Pace<'_>,
+    rng: &mut ChaCha8Rng,
+) -> Result<PacedPlan, NemesisError> {
+    let paced = generate(nemesis, options, pace, rng)?;
+    check_size(paced.plan.faults().count()).map_err(NemesisError)?;
+    Ok(paced)
+}
+
+fn generate(
     nemesis: &Nemesis,
     options: &Options,
     pace: Pace<'_>,
@@ -140,6 +152,7 @@ pub fn paced_plan(
         paced: PacedPlan::default(),
         now_ms: 0,
         shortest_ms: 0,
+        counted: Cell::default(),
     };
     if !pace.ingredients.is_empty() {
         return episodes::plan(builder, pace);
@@ -162,7 +175,7 @@ pub fn paced_plan(
         builder.add_wait(Until::Recovery);
     }
     builder.add_pass();
-    while pace.fills_time_limit && builder.shortest_ms <= options.time_limit_ms {
+    while pace.fills_time_limit && builder.shortest_ms <= options.time_limit_ms && !builder.is_too_long() {
         builder.add_pass();
     }
     Ok(builder.paced)
@@ -196,6 +209,8 @@ struct Builder<'a> {
     now_ms: u64,
     /// How long the plan takes if every wait ends as early as it can.
     shortest_ms: u64,
+    /// How many steps have been counted, and the faults among them.
+    counted: Cell<(usize, usize)>,
 }
 
 impl Builder<'_> {
@@ -203,7 +218,7 @@ impl Builder<'_> {
     fn add_failpoints(&mut self) {
         for (id, part) in (1..).zip(self.parts.iter().cycle()) {
             self.add_wait(Until::Service);
-            if self.now_ms > self.options.time_limit_ms {
+            if self.now_ms > self.options.time_limit_ms || self.is_too_long() {
                 break;
             }
             let fault = self.generator().draw_fault(*part);
@@ -380,7 +395,20 @@ impl Builder<'_> {
     }
 
     fn next_id(&self) -> u32 {
-        self.paced.plan.faults().count() as u32 + 1
+        self.count_faults() as u32 + 1
+    }
+
+    fn is_too_long(&self) -> bool {
+        self.count_faults() > MAX_FAULTS
+    }
+
+    /// Looks only at new steps, since a long plan would otherwise take quadratic time.
+    fn count_faults(&self) -> usize {
+        let ((counted, faults), steps) = (self.counted.get(), &self.paced.plan.steps);
+        let is_fault = |step: &&PlanStep| matches!(step.what, StepKind::Inject(_));
+        let faults = faults + steps[counted..].iter().filter(is_fault).count();
+        self.counted.set((steps.len(), faults));
+        faults
     }
 
     fn add_step(&mut self, id: u32, what: StepKind) {

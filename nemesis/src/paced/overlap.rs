@@ -41,7 +41,7 @@ fn is_operation(fault: &Fault) -> bool {
 impl Builder<'_> {
     pub(super) fn add_overlaps(&mut self, mut needs_failover: bool) {
         self.add_wait(Until::Service);
-        while self.now_ms <= self.options.time_limit_ms {
+        while self.now_ms <= self.options.time_limit_ms && !self.is_too_long() {
             let kinds = self.by_kind(|_| true);
             // Every kind occurs in the first pairs, because waits may use up the time limit.
             let all = (0..kinds.len()).flat_map(|one| (one + 1..kinds.len()).map(move |other| (one, other)));

@@ -22,7 +22,7 @@ use crate::faults::file_options::FileOptions;
 use crate::faults::generator::FaultGenerator;
 use crate::faults::partition::Shape;
 use crate::faults::{lagging_follower, upgrade};
-use crate::plan::{Plan, PlanStep, StepKind};
+use crate::plan::{MAX_FAULTS, Plan, PlanStep, StepKind, check_size};
 use crate::selection::Nemesis;
 use crate::target::{Node, Target, TargetClass};
 
@@ -120,7 +120,7 @@ impl<'a> FaultGenerator<'a> {
 ///
 /// # Errors
 /// If a named nemesis is not supported by the environment, the system or the cluster's size, or the time limit is too short
-/// for any fault. `all` and `swarm` skip unsupported faults.
+/// for any fault or too long for a plan. `all` and `swarm` skip unsupported faults.
 pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Result<Plan, NemesisError> {
     let mut parts = supported_parts(nemesis, options)?;
     if parts.is_empty() {
@@ -151,7 +151,9 @@ pub fn plan(nemesis: &Nemesis, options: &Options, rng: &mut ChaCha8Rng) -> Resul
             to_ms: turn * gap_ms,
             fault,
         }));
-    Ok(rounds.plan())
+    let plan = rounds.plan();
+    check_size(plan.faults().count()).map_err(NemesisError)?;
+    Ok(plan)
 }
 
 /// Returns the kills for a lagging follower. Removes kills from `parts` unless another nemesis has them too.
@@ -388,6 +390,7 @@ impl<'a> Rounds<'a> {
         let mut at_ms = self.draw_jitter(self.pace.interval_ms / 3).min(end_ms / 3);
         let fixed = self.spans.len();
         while !self.parts.is_empty()
+            && self.spans.len() <= MAX_FAULTS
             && (at_ms + self.pace.duration_ms / 3 < end_ms || self.spans.len() == fixed)
         {
             let over_ms = self.plan_round(at_ms, end_ms);

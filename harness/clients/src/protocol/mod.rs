@@ -8,6 +8,7 @@ pub(crate) mod conventions;
 pub mod grpc;
 pub mod http;
 pub mod json;
+pub mod limit;
 pub mod redis;
 pub mod secrets;
 mod sql;

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::limits;
 use super::routes::{Route, Routes};
 use crate::driver::{DriverConfig, Hello, Welcome};
 use crate::layout::Layout;
@@ -14,7 +15,9 @@ use perjury_clients::client::{Logins, Session, TemplateClient};
 use perjury_clients::meaning::Forms;
 use perjury_clients::message::{Details, Mistake, Request, Response, SETUP};
 use perjury_clients::protocol::secrets::Secrets;
-use perjury_clients::protocol::{self, Connection, Consent, Destination, Exchange, Responder, Settings};
+use perjury_clients::protocol::{
+    self, Connection, Consent, Destination, Exchange, Responder, Settings, limit,
+};
 use perjury_clients::statements::Statements;
 use perjury_runtime::{mpsc, thread};
 use perjury_system_file::SystemFile;
@@ -57,13 +60,24 @@ struct DriverState {
     statements: Statements,
 }
 
+fn print_line(line: String) {
+    let mut out = io::stdout().lock();
+    // If the control node has closed this pipe, the driver's input ends too.
+    let _ = out.write_all((line + "\n").as_bytes()).and_then(|()| out.flush());
+}
+
+fn end_with(line: String) {
+    print_line(line);
+    std::process::exit(1)
+}
+
 /// Runs the driver until its input ends.
 pub fn main() -> ExitCode {
-    let write = Arc::new(|line: String| {
-        let mut out = io::stdout().lock();
-        // If the control node has closed this pipe, the driver's input ends too.
-        let _ = out.write_all((line + "\n").as_bytes()).and_then(|()| out.flush());
+    let write = Arc::new(|line: String| match limit::exceeded() {
+        Some(why) => end_with(format!("{}{why}", limits::REPORT)),
+        None => print_line(line),
     });
+    limits::watch(end_with);
     match serve(
         &mut io::stdin().lock().lines().map_while(Result::ok),
         write,
@@ -120,6 +134,7 @@ pub fn serve(
             config.layout.from_setup.clone_from(&request.setup);
             shared = Arc::new(prepare(&config, transport)?);
         }
+        limit::allow_values(request.delivery.value_size);
         let client = clients.entry(request.client).or_insert_with(|| {
             let (orders, inbox) = mpsc::channel();
             let (forms, write) = (Arc::clone(&forms), Arc::clone(&write));

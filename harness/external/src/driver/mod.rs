@@ -4,9 +4,10 @@
 
 pub mod built_in;
 mod hello;
+mod limits;
 mod routes;
 
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -15,7 +16,10 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use perjury_clients::message::{Request, Response};
 
-use perjury_engine::StartError;
+use perjury_clients::protocol::limit;
+use perjury_engine::event_loop::Interrupter;
+use perjury_engine::{Event, Events, StartError};
+use perjury_inject::host::output;
 use perjury_inject::net::{CLIENTS, Net};
 use perjury_runtime::{mpsc, thread};
 
@@ -23,6 +27,9 @@ use crate::simulation;
 
 /// How long a driver may take to respond to the hello message.
 const WELCOME_LIMIT: Duration = Duration::from_secs(20);
+
+/// How long the nodes get to log the requests that a driver has abandoned, before the run ends.
+const CLOSING_TIME: Duration = Duration::from_millis(300);
 
 /// A running driver. Dropping it stops the process.
 #[derive(Debug)]
@@ -58,6 +65,8 @@ pub enum DriverOutput {
     Answer(Response),
     /// The driver closed its output or wrote an invalid line.
     Silent(String),
+    /// The driver has exceeded a limit, and responds no more.
+    OverLimit(String),
 }
 
 impl Driver {
@@ -69,23 +78,45 @@ impl Driver {
         net: &mut dyn Net,
         command: Command,
         hello: &Hello,
+        progress: &Events,
         hear: impl Fn(DriverOutput) + Send + 'static,
     ) -> Result<Self, StartError> {
         let (input, lines) = mpsc::channel();
-        let (process, output) = launch(net, command, lines)?;
+        // The built-in driver limits its responses itself, and a line may have one in several forms.
+        let line_limit = match hello.system_file {
+            Some(_) => usize::MAX,
+            None => limit::max_bytes(),
+        };
+        let (process, output) = launch(net, command, lines, line_limit)?;
         let (welcomed, welcome) = mpsc::channel();
+        let interrupter = Interrupter::from_sender(welcomed.clone(), || Err(StartError::interrupted()));
+        progress.send(Event::Running(&interrupter));
         let listen = move || {
             // The Antithesis SDK for Python prints this when it is imported.
             let is_banner =
                 |line: &String| line.is_empty() || line.starts_with("Assertion output will be sent to: ");
             let mut lines = output.filter(|line| !line.as_ref().is_ok_and(is_banner));
-            let first = lines.next().and_then(Result::ok);
-            let first = first.map(|line| (serde_json::from_str::<Welcome>(&line).ok(), line));
+            let first = lines
+                .next()
+                .transpose()
+                .map_err(|error| StartError::new(format!("invalid response to the hello message: {error}")));
+            let first =
+                first.map(|line| line.map(|line| (serde_json::from_str::<Welcome>(&line).ok(), line)));
             if welcomed.send(first).is_err() {
                 return;
             }
             for line in lines {
-                let Ok(line) = line else { break };
+                let line = match line {
+                    Ok(line) => line,
+                    Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
+                        return hear(DriverOutput::OverLimit(error.to_string()));
+                    }
+                    Err(_) => break,
+                };
+                if let Some(why) = line.strip_prefix(limits::REPORT) {
+                    thread::sleep(CLOSING_TIME);
+                    return hear(DriverOutput::OverLimit(why.to_owned()));
+                }
                 match serde_json::from_str(&line) {
                     Ok(response) => hear(DriverOutput::Answer(response)),
                     Err(error) => {
@@ -109,15 +140,16 @@ impl Driver {
             .write_message(hello)
             .map_err(|error| StartError::new(error.to_string()))?;
         match welcome.recv_timeout(WELCOME_LIMIT) {
-            Ok(Some((Some(welcome), _))) if welcome.hello == hello.hello => {
+            Ok(Ok(Some((Some(welcome), _)))) if welcome.hello == hello.hello => {
                 driver.operations = welcome.ops;
                 Ok(driver)
             }
-            Ok(Some((_, line))) => Err(StartError::new(format!(
+            Ok(Ok(Some((_, line)))) => Err(StartError::new(format!(
                 "invalid response to the hello message: {line:?}; expected a line such as \
                  {{\"hello\":1,\"ops\":[\"read\",\"write\"]}}"
             ))),
-            Ok(None) => Err(StartError::new(
+            Ok(Err(error)) => Err(error),
+            Ok(Ok(None)) => Err(StartError::new(
                 "it exited or closed its standard output without responding to the hello message".to_owned(),
             )),
             Err(_) => Err(StartError::timeout(format!(
@@ -165,6 +197,7 @@ fn launch(
     net: &mut dyn Net,
     mut command: Command,
     mut input: mpsc::Receiver<String>,
+    line_limit: usize,
 ) -> Result<(Option<Child>, OutputLines), StartError> {
     if let Some(machine) = simulation::machine() {
         let (output, lines) = mpsc::channel();
@@ -179,9 +212,14 @@ fn launch(
     if let Some(mut stdin) = process.stdin.take() {
         thread::spawn(move || input.try_for_each(|line| stdin.write_all(line.as_bytes())));
     }
-    let output = process.stdout.take().map(BufReader::new);
+    let stdout = process.stdout.take().map(BufReader::new).into_iter();
+    let lines = stdout.flat_map(move |stdout| output::lines(stdout, line_limit));
+    let text = |mut line: Vec<u8>| {
+        line.pop_if(|last| *last == b'\r');
+        String::from_utf8(line).map_err(io::Error::other)
+    };
     Ok((
         Some(process),
-        Box::new(output.into_iter().flat_map(BufRead::lines)),
+        Box::new(lines.map(move |line| line.and_then(text))),
     ))
 }

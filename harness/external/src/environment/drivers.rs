@@ -7,7 +7,7 @@ use std::sync::Arc;
 use perjury_clients::message::{LEADER, Request};
 use perjury_clients::protocol::secrets::Secrets;
 use perjury_core::words::sanitize;
-use perjury_engine::StartError;
+use perjury_engine::{Events, StartError};
 use perjury_inject::host::guard::Guard;
 use perjury_inject::net::Net;
 use perjury_inject::subprocess;
@@ -37,6 +37,7 @@ pub(super) struct DriverLaunch<'a> {
     pub secrets: &'a Arc<Secrets>,
     pub kills: &'a Kills,
     pub events: &'a Sender<LoopEvent>,
+    pub progress: &'a Events,
 }
 
 pub(super) struct Drivers {
@@ -66,6 +67,7 @@ impl Drivers {
             secrets,
             kills,
             events,
+            progress,
         } = launch;
         let cannot = |what: &str, error: std::io::Error| StartError::new(format!("{what}: {error}"));
         let failed = |why: String| StartError::new(secrets.redact(&why));
@@ -93,6 +95,11 @@ impl Drivers {
                         kind: HarnessErrorKind::DriverFailed,
                         why: secrets.redact(&why),
                     },
+                    DriverOutput::OverLimit(why) => LoopEvent::Silent {
+                        what,
+                        kind: HarnessErrorKind::OverLimit,
+                        why,
+                    },
                 };
                 // Sending fails only if the run is over.
                 let _ = events.send(event);
@@ -117,6 +124,7 @@ impl Drivers {
             built_in,
             &built_in_hello,
             &mut logs[0],
+            progress,
             on_output("the built-in driver"),
         )
         .map_err(|error| error.reword(|why| secrets.redact(&format!("the built-in driver: {why}"))))?;
@@ -133,7 +141,14 @@ impl Drivers {
                 output
                     .prepare_driver(&mut command, system_file, layout.root())
                     .map_err(|error| cannot("cannot start the driver", error))?;
-                let driver = start_driver(net, command, &hello, &mut logs[1], on_output("the driver"));
+                let driver = start_driver(
+                    net,
+                    command,
+                    &hello,
+                    &mut logs[1],
+                    progress,
+                    on_output("the driver"),
+                );
                 let driver = driver
                     .map_err(|error| error.reword(|why| secrets.redact(&format!("the driver: {why}"))))?;
                 if let Some((id, guard)) = driver.id().zip(guard) {
@@ -220,13 +235,14 @@ fn start_driver(
     mut command: Command,
     hello: &Hello,
     log: &mut Log,
+    progress: &Events,
     on_output: impl Fn(DriverOutput) + Send + 'static,
 ) -> Result<Driver, StartError> {
     command.stderr(
         log.open()
             .map_err(|error| StartError::new(format!("cannot open its log: {error}")))?,
     );
-    Driver::start(net, command, hello, on_output).map_err(|error| match log.last_lines() {
+    Driver::start(net, command, hello, progress, on_output).map_err(|error| match log.last_lines() {
         last if last.is_empty() => error,
         last => error.reword(|why| format!("{why}\nits last output:\n{last}")),
     })

@@ -150,7 +150,7 @@ impl ExternalConfig {
 enum LoopEvent {
     /// A driver responded, or a query command finished.
     Answered(Response),
-    /// A driver or a host is gone.
+    /// A driver or a host is gone, or a program has exceeded a limit.
     Silent {
         what: &'static str,
         kind: HarnessErrorKind,
@@ -354,6 +354,7 @@ impl ExternalCluster {
             secrets: &secrets,
             kills: &programs.kills,
             events: &sender,
+            progress: &progress,
         };
         let drivers = Drivers::start(launch, &mut *net, guard.as_mut(), &mut output)?;
         let system_file = Arc::new(system_file);

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use perjury_inject::host::command::{Commands, Output, Running};
 use perjury_inject::host::launch::Launch;
+use perjury_inject::host::output::MAX_BYTES;
 use perjury_inject::host::processes;
 use perjury_inject::net::Net;
+use perjury_runner::HarnessErrorKind;
 use perjury_runtime::mpsc::Sender;
 
 use super::LoopEvent;
@@ -292,8 +294,16 @@ impl Querier<'_> {
         let record_result = writer.map(|disk| self.programs.disk_log.watch_command(disk));
         let id = self.queries.register(purpose);
         let (sender, line) = (self.event_sender.clone(), unprotect(line));
+        let name = self.secrets.redact(&command[0]);
         let on_exit = Box::new(move |output: Output| {
             record_result.inspect(|record| record(&output));
+            if output.is_too_long {
+                let _ = sender.send(LoopEvent::Silent {
+                    what: "a command",
+                    kind: HarnessErrorKind::OverLimit,
+                    why: format!("{name} wrote more than the limit of {} MiB", MAX_BYTES >> 20),
+                });
+            }
             let Output {
                 code,
                 timed_out,

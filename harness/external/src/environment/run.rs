@@ -289,7 +289,10 @@ impl ExternalCluster {
                 QueryPurpose::Listens { .. } | QueryPurpose::Waited => {}
             },
             LoopEvent::Silent { what, kind, why } => {
-                let message = format!("{what} stopped responding: {why}");
+                let message = match kind {
+                    HarnessErrorKind::OverLimit => format!("{what}: {why}"),
+                    _ => format!("{what} stopped responding: {why}"),
+                };
                 return Some(Input::HarnessError(HarnessError::new(kind, message)));
             }
             LoopEvent::Reported { index, start, .. } if !self.programs.is_current(index, start) => {}

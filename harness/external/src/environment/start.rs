@@ -11,7 +11,7 @@ use super::setup::SetupTime;
 use super::{ExternalCluster, LoopEvent};
 use perjury_clients::meaning::{Purpose, Rules};
 use perjury_clients::message::Response;
-use perjury_engine::StartError;
+use perjury_engine::{Event, StartError};
 use perjury_runner::Input;
 use perjury_runtime::mpsc::RecvTimeoutError;
 use perjury_runtime::{Instant, thread};
@@ -36,6 +36,7 @@ impl ExternalCluster {
     /// # Errors
     /// If the system does not start. The message names the likely error in the system file.
     pub fn bring_up(&mut self) -> Result<(), StartError> {
+        self.progress.send(Event::Running(&self.interrupter()));
         let started = self.start_groups();
         self.require_working_disks()?;
         started.map_err(|error| error.reword(|message| self.secrets.redact(message)))
@@ -408,7 +409,7 @@ impl ExternalCluster {
                 Ok(LoopEvent::Silent { what, why, .. }) => {
                     return Err(StartError::new(format!("{what}: {why}")));
                 }
-                Ok(LoopEvent::Interrupted) => return Err(StartError::new("interrupted".to_owned())),
+                Ok(LoopEvent::Interrupted) => return Err(StartError::interrupted()),
                 Err(RecvTimeoutError::Disconnected) => {
                     return Err(StartError::new(
                         "lost contact with the nodes and the driver".to_owned(),

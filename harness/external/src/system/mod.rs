@@ -210,6 +210,7 @@ impl ExternalSystem {
         system_file: SystemFile,
         context: &RunContext<'_>,
     ) -> ExternalConfig {
+        perjury_clients::protocol::limit::allow_values(record.load.value_size.unwrap_or(0));
         let pins_clients = runner_knowledge(record, &system_file).pins_clients
             || perjury_workloads::build(&record.workload, &Default::default())
                 .is_ok_and(|one| one.pins_clients());

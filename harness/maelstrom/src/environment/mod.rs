@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 use perjury_core::Finding;
 use perjury_nemesis::{Link, Node, ResolvedFault, stream};
-use perjury_runner::{Action, Answer, Attempt, ClusterView, Input, Notice, Phase};
+use perjury_runner::{
+    Action, Answer, Attempt, ClusterView, HarnessError, HarnessErrorKind, Input, Notice, Phase,
+};
 use perjury_runtime::mpsc::{self, Receiver, Sender};
 use serde_json::Value as Json;
 
@@ -461,6 +463,20 @@ impl Cluster for MaelstromCluster {
             Ok(LoopEvent::Said { node, said, .. }) => {
                 let result = match said {
                     NodeOutput::Line(line) => self.route_line(node, &line, inbox),
+                    NodeOutput::TooLong => {
+                        // It would crash on the closed pipe, which is not its fault.
+                        self.nodes.kill(node);
+                        let problem = format!(
+                            "{} wrote a message that is longer than the limit of {} MiB",
+                            self.names.describe(node),
+                            perjury_inject::host::output::MAX_BYTES >> 20
+                        );
+                        inbox.push(Input::HarnessError(HarnessError::new(
+                            HarnessErrorKind::OverLimit,
+                            problem,
+                        )));
+                        Ok(())
+                    }
                     NodeOutput::Ended => Err(self.nodes.describe_exit(node)),
                 };
                 if let Err(reason) = result {

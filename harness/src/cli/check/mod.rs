@@ -40,6 +40,7 @@ use perjury_verdict::{Checked, Observations, decide, redecide};
 use perjury_workloads::recorded::{Choices, Selection, WorkloadModel};
 use perjury_workloads::{Gap, GapKind};
 
+use super::interrupt::{InterruptGuard, exit_with_empty_run, is_interrupted};
 use super::{CommandError, Outcome, ci, environments, generals};
 use args::CheckArgs;
 use mapping::Mapping;
@@ -181,6 +182,13 @@ impl<'a> CheckSettings<'a> {
     }
 
     fn check(&self, file: &Path) -> Outcome {
+        let store = self.args.store.as_deref();
+        // A verdict that exists is stored in spite of a signal, which then ends the next file's check.
+        let _storing = store.map(|_| InterruptGuard::new(|| {})).transpose()?;
+        let checking = store.map(InterruptGuard::without_run).transpose()?;
+        if let Some(store) = store.filter(|_| is_interrupted()) {
+            exit_with_empty_run(store);
+        }
         self.budget.take();
         let is_out_of_memory = || self.memory.is_spent();
         let mut context = ReadContext {
@@ -201,6 +209,7 @@ impl<'a> CheckSettings<'a> {
                 checked
             })
         });
+        drop(checking);
         let mut checked = match checked {
             Ok(checked) => checked,
             Err(CheckError::Format { error, .. }) if context.is_doubt => undecided(

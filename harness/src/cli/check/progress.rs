@@ -5,23 +5,23 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use super::memory::MemoryMonitor;
-use crate::cli::hunt::progress::{Progress, clear};
+use crate::cli::heartbeat::{PROGRESS_INTERVAL, clear_live_line};
+use crate::cli::hunt::progress::Progress;
 use crate::cli::repeat::duration_arg;
 
 /// How long a check stays silent on a terminal.
 const SILENCE: Duration = Duration::from_secs(2);
-const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// Runs `check`, and meanwhile shows the time and memory that it has used.
 pub fn show_during<T>(limit: Duration, memory: &MemoryMonitor, check: impl FnOnce() -> T) -> T {
     let (running, finished) = channel::<()>();
     let show = move || {
         let runs_after = |wait| finished.recv_timeout(wait) == Err(RecvTimeoutError::Timeout);
-        let (began, mut progress) = (Instant::now(), Progress::new(LOG_EVERY));
+        let (began, mut progress) = (Instant::now(), Progress::new());
         if !runs_after(if stderr().is_terminal() {
             SILENCE
         } else {
-            LOG_EVERY
+            PROGRESS_INTERVAL
         }) {
             return;
         }
@@ -35,7 +35,7 @@ pub fn show_during<T>(limit: Duration, memory: &MemoryMonitor, check: impl FnOnc
                 )
             });
         }
-        clear();
+        clear_live_line();
     };
     std::thread::scope(|scope| {
         // Dropping the sender ends the thread, also on a panic.

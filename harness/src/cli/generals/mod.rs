@@ -275,11 +275,10 @@ fn run_once(
     say!("run {}, seed {}", record.id, record.seed);
     let stopped = Arc::new(AtomicBool::new(false));
     let stop = Arc::clone(&stopped);
-    let armed = InterruptGuard::new(move || stop.store(true, Ordering::SeqCst))?;
+    let _armed = InterruptGuard::new(move || stop.store(true, Ordering::SeqCst))?;
     let began = Instant::now();
     let tally = campaign.run(&|| stopped.load(Ordering::SeqCst) || over());
     let took = began.elapsed();
-    drop(armed);
     summarize(&tally, took);
     let run = Observations {
         interrupted: stopped.load(Ordering::SeqCst),

@@ -18,6 +18,7 @@ use perjury_system_file::SystemFile;
 use super::{exit_code, progress};
 use crate::cli::args::{HuntArgs, TestArgs};
 use crate::cli::child::Children;
+use crate::cli::heartbeat::clear_live_line;
 use crate::cli::interrupt::InterruptGuard;
 use crate::cli::listener::{self, Detail};
 use crate::cli::shards::{self, MergeArgs, ShardKind, ShardSet, ShardWriter};
@@ -26,9 +27,6 @@ use crate::cli::{CommandError, Outcome, ci, environments, ignored, options, repe
 
 /// How long a hunt takes if no limit is given.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(15 * 60);
-
-/// How often a log gets a line of progress, besides the result of each run.
-const LOG_EVERY: Duration = Duration::from_secs(60);
 
 /// The options that a run's seed chooses, unless the hunt is given them.
 const CHOSEN_BY_SEED: [&str; 6] = ["rate", "concurrency", "keys", "interval", "target", "overlap"];
@@ -46,6 +44,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
             "{option} is for bundled systems only, not for {system}"
         )));
     }
+    let planning = InterruptGuard::without_run(&args.store.dir)?;
     let first_seed = args.part.choose_seed(args.seed)?;
     let defaults = options::test_defaults_with(args.shared.words())?;
     let (mut base, system_file) = base_spec(args, &defaults)?;
@@ -146,21 +145,22 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     let _armed = InterruptGuard::new({
         let children = children.clone();
         move || {
-            progress::clear();
+            clear_live_line();
             say!("interrupted: checking the runs in progress; press Ctrl-C again to quit at once");
             children.interrupt();
         }
     })?;
+    drop(planning);
     let shrink = shrink_command(&args.store);
     // Shards get one page when they are merged.
     let mut page = writer
         .is_none()
         .then(|| Page::new(&args.store.dir, header, &shrink));
     let began = Instant::now();
-    let mut progress = progress::Progress::new(LOG_EVERY);
+    let mut progress = progress::Progress::new();
     let tally = hunt.run(&children, &mut |event| match event {
         Event::Note(line) => {
-            progress::clear();
+            clear_live_line();
             say!("{line}");
         }
         Event::Found(evidence) => ci::publish_run(evidence),
@@ -176,7 +176,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
             line
         }),
     });
-    progress::clear();
+    clear_live_line();
     let tally = tally?;
     let path = page.and_then(|page| write_page(page, &tally, began.elapsed(), false));
     shards::finish(writer, &|| {

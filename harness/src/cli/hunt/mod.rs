@@ -19,8 +19,9 @@ use perjury_systems::registry;
 use serde::{Deserialize, Serialize};
 
 use super::args::{DrawArgs, HuntArgs};
+use super::heartbeat::clear_live_line;
 use super::interrupt::{InterruptGuard, is_interrupted};
-use super::listener::{Detail, run_options};
+use super::listener::{Detail, arm, run_options};
 use super::shards::{self, ShardKind, ShardWriter};
 use super::store::StoreArg;
 use super::{CommandError, Outcome, ci, generals, repeat, systems};
@@ -31,9 +32,6 @@ const EFFORT: ShrinkBudget = ShrinkBudget {
     events: 300_000,
     noises: 1,
 };
-
-/// How often a log gets a line of progress.
-const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// Runs at most, where no limit is given.
 const DEFAULT_RUNS: u64 = 1_000;
@@ -119,14 +117,14 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
     let mut writer = args.part.shard.map(create).transpose()?;
     let mut names = shard::MarkNames::default();
     let _armed = InterruptGuard::new(|| {
-        progress::clear();
+        clear_live_line();
         say!("interrupted: waiting for the runs in progress");
     })?;
     let began = Instant::now();
     let all: Vec<&str> = all_marks(&args.drawn.system).map(|mark| mark.name).collect();
     let over = || args.limit.is_some_and(|limit| began.elapsed() >= limit);
     let stop = move || is_interrupted() || over();
-    let mut progress = progress::Progress::new(LOG_EVERY);
+    let mut progress = progress::Progress::new();
     let tally = perjury_simulator::hunt_shard(&campaign, shard, &stop, &mut |tally, run| {
         if let Some(writer) = &mut writer {
             writer.append(&names.encode(run));
@@ -139,7 +137,7 @@ pub fn hunt(args: &HuntArgs) -> Outcome {
         });
     })
     .map_err(|error| CommandError::Usage(error.to_string()))?;
-    progress::clear();
+    clear_live_line();
     shards::finish(writer, &|| {
         if shard.share_of(campaign.runs) == 0 {
             say!("shard {shard} has nothing to do: there are more shards than runs");
@@ -344,6 +342,8 @@ fn store_failure(drawn: &DrawArgs, store: &StoreArg, found: &FailedRun) -> Store
     let case = perjury_node::testing::new_case(found.setup.clone(), !drawn.black_box);
     let record = perjury_node::testing::setup::from_setup(&case.setup, "hunt", "sim", again.clone());
     let options = run_options(store, CHECK_LIMIT, Detail::Quiet);
+    // What was found is stored even if there is no handler.
+    let _armed = arm(&options);
     let run = match perjury_engine::execute(
         &mut perjury_node::BundledSystem::repeating(case),
         &record,

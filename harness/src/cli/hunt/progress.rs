@@ -1,11 +1,12 @@
 //! The progress of a hunt: one live line on a terminal, and a line now and then in a log.
 
-use std::io::{IsTerminal, Write, stderr};
+use std::io::{IsTerminal, stderr};
 use std::time::{Duration, Instant};
 
 use perjury_checker::words::sanitize;
 use perjury_search::hunt::{RunningTest, Totals};
 
+use crate::cli::heartbeat::{PROGRESS_INTERVAL, draw_live_line};
 use crate::cli::repeat::duration_arg;
 
 const DRAW_EVERY: Duration = Duration::from_millis(500);
@@ -19,13 +20,13 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// A log gets the first line, and then at most one per `log_every`.
-    pub fn new(log_every: Duration) -> Self {
+    /// A log gets the first line, and then one every few seconds.
+    pub fn new() -> Self {
         Progress {
             every: if stderr().is_terminal() {
                 DRAW_EVERY
             } else {
-                log_every
+                PROGRESS_INTERVAL
             },
             shown: None,
         }
@@ -39,7 +40,7 @@ impl Progress {
         self.shown = Some(Instant::now());
         if stderr().is_terminal() {
             let size = terminal_size::terminal_size_of(stderr());
-            draw(&fit(
+            draw_live_line(&fit(
                 &line(),
                 size.map_or(DEFAULT_WIDTH, |(width, _)| width.0.into()),
             ));
@@ -47,18 +48,6 @@ impl Progress {
             say!("{}", line());
         }
     }
-}
-
-/// Removes the live line, before anything else is printed.
-pub fn clear() {
-    if stderr().is_terminal() {
-        draw("");
-    }
-}
-
-/// The cursor returns to the line's beginning, so that all of it is erased even if a resized terminal has wrapped it.
-fn draw(line: &str) {
-    let _ = stderr().write_all(format!("\r\x1b[J{line}\r").as_bytes());
 }
 
 /// Shortens a line so that it does not wrap. Characters outside ASCII may take two columns.

@@ -18,7 +18,7 @@ use perjury_systems::registry::{self, System};
 
 use super::args::{ALL_SYSTEMS, EnvironmentArg, NetworkArg};
 use super::interrupt::is_interrupted;
-use super::listener::{Detail, run_options};
+use super::listener::{Detail, arm, run_options};
 use super::parse::{duration, setting};
 use super::store::StoreArg;
 use super::{CommandError, Outcome, environments, repeat, spec, systems};
@@ -245,11 +245,12 @@ fn candidates(args: &ProbeArgs) -> Vec<ProbeArgs> {
 
 fn probe_one(args: &ProbeArgs, seed: u64) -> Result<ProbeRow, CommandError> {
     let spec = test_spec(args, seed)?;
+    let options = run_options(&args.store, args.check_limit, Detail::Quiet);
+    let _armed = arm(&options)?;
     let mut environment = environments::of_target(&spec.target);
     let mut record = perjury_engine::plan(&*environment, &spec)?;
     record.plan = plan(args, record.nodes);
     record.waits.clear();
-    let options = run_options(&args.store, args.check_limit, Detail::Quiet);
     let StoredRun {
         folder,
         summary,

@@ -11,6 +11,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use perjury_results::TestRecord;
 use perjury_runner::{Notice, Phase};
 
+use super::heartbeat;
 use estimate::Estimate;
 pub use statistics::LiveStatistics;
 
@@ -51,6 +52,7 @@ impl ProgressDisplay {
                 .expect("the template is well-formed")
                 .progress_chars("━╸─");
             bar.set_style(style);
+            heartbeat::print_above(&bar);
             Show::Live(bar)
         } else {
             Show::Plain
@@ -89,6 +91,7 @@ impl ProgressDisplay {
                     total.as_secs()
                 ));
                 bar.set_message(self.tally.lines().join("\n"));
+                heartbeat::note_output();
                 self.drawn_at = Instant::now();
                 self.tally.begin_window();
             }

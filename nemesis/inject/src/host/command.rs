@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::disk_users::DiskUser;
 use super::launch::Launch;
+use super::output::MAX_BYTES;
 use super::{processes, spawn, supervisor};
 use crate::subprocess;
 
@@ -31,6 +32,9 @@ const INTERRUPTED: &str = "interrupted";
 
 /// What it adds to that line if the command may have changed a file on its disk.
 const CHANGED: &str = " changed";
+
+/// How often the size of a command's output is checked.
+const SIZE_POLL: Duration = Duration::from_millis(50);
 
 /// The result of a command.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -45,6 +49,9 @@ pub struct Output {
     /// Whether it may have changed a file on its simulated disk. After a timeout, that is not known.
     #[serde(default)]
     pub changed_disk: bool,
+    /// Whether it wrote more than [`MAX_BYTES`]. It then has neither a code nor output, so that a part is not taken for all.
+    #[serde(default)]
+    pub is_too_long: bool,
     /// Its standard output.
     pub stdout: String,
     /// Its standard error.
@@ -108,7 +115,6 @@ impl Commands {
         // Not pipes: a daemon that it leaves behind would hold them open.
         let (stdout, stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
         let (socket, other_end) = UnixStream::pair()?;
-        socket.set_read_timeout(Some(limit.max(Duration::from_millis(1))))?;
         command
             .arg(subprocess::COMMAND)
             .current_dir(folder)
@@ -122,10 +128,22 @@ impl Commands {
         (&*socket).write_all((serde_json::to_string(words)? + "\n").as_bytes())?;
         let running = Running(Arc::clone(&socket));
         std::thread::spawn(move || {
-            let mut code = String::new();
-            let result = BufReader::new(&*socket).read_line(&mut code);
-            let timed_out = result.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
-            if timed_out {
+            let (mut code, began) = (String::new(), Instant::now());
+            let is_oversized = |file: &File| file.metadata().is_ok_and(|file| file.len() > MAX_BYTES as u64);
+            let (is_running, is_too_long) = loop {
+                let wait = limit
+                    .saturating_sub(began.elapsed())
+                    .clamp(Duration::from_millis(1), SIZE_POLL);
+                // On macOS, this fails once the other end is closed.
+                let _ = socket.set_read_timeout(Some(wait));
+                let result = BufReader::new(&*socket).read_line(&mut code);
+                let is_running = result.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
+                let is_too_long = is_oversized(&stdout) || is_oversized(&stderr);
+                if !is_running || is_too_long || began.elapsed() >= limit {
+                    break (is_running, is_too_long);
+                }
+            };
+            if is_running {
                 Running(Arc::clone(&socket)).kill();
                 // The supervisor closes the socket once all have ended.
                 let _ = socket
@@ -133,13 +151,21 @@ impl Commands {
                     .and_then(|()| io::copy(&mut &*socket, &mut io::sink()));
             }
             let (changed_disk, code) = (code.contains(CHANGED), code.trim().trim_end_matches(CHANGED));
+            let read = |file| {
+                if is_too_long {
+                    String::new()
+                } else {
+                    read_back(file)
+                }
+            };
             on_exit(Output {
-                code: code.parse().ok(),
-                timed_out,
+                code: code.parse().ok().filter(|_| !is_too_long),
+                timed_out: is_running,
+                is_too_long,
                 interrupted: code == INTERRUPTED,
                 changed_disk,
-                stdout: read_back(&stdout),
-                stderr: read_back(&stderr),
+                stdout: read(&stdout),
+                stderr: read(&stderr),
             });
         });
         Ok(running)
@@ -246,6 +272,8 @@ pub fn wait_or_kill(child: &mut Child, limit: Duration) -> Option<ExitStatus> {
 pub fn read_back(mut file: &File) -> String {
     let mut bytes = Vec::new();
     // A read error leaves the output truncated or empty.
-    let _ = file.rewind().and_then(|()| file.read_to_end(&mut bytes));
+    let _ = file
+        .rewind()
+        .and_then(|()| file.take(MAX_BYTES as u64).read_to_end(&mut bytes));
     String::from_utf8_lossy(&bytes).into_owned()
 }

@@ -27,6 +27,7 @@ mod listeners;
 pub mod maps;
 #[cfg(target_os = "linux")]
 pub mod namespaces;
+pub mod output;
 pub mod processes;
 #[cfg(target_os = "linux")]
 mod returns;

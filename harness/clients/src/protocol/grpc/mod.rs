@@ -68,8 +68,6 @@ const DEADLINE_MARGIN: Duration = Duration::from_millis(250);
 /// `grpc-timeout` has at most eight digits.
 const MAX_TIMEOUT_MS: u128 = 99_999_999;
 
-const MAX_RESPONSE_BYTES: usize = 64 << 20;
-
 struct Grpc {
     runtime: Runtime,
     services: Services,
@@ -220,8 +218,8 @@ async fn call(
     while let Some(chunk) = stream.data().await.transpose()? {
         stream.flow_control().release_capacity(chunk.len())?;
         body.extend_from_slice(&chunk);
-        if body.len() > MAX_RESPONSE_BYTES {
-            return Ok(Exchange::Unknown("the response is too long".to_owned()));
+        if let Err(error) = super::limit::check(body.len()) {
+            return Ok(Exchange::Unknown(error.to_string()));
         }
     }
     let trailers = stream.trailers().await?.unwrap_or_default();

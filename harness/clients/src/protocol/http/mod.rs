@@ -20,7 +20,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use super::{
     Connection, Destination, Exchange, Format, Headers, INVALID_CERTIFICATE, Protocol, Reply, Settings,
-    StatusKind, StreamEnd, json,
+    StatusKind, StreamEnd, json, limit,
 };
 pub use cookies::Jar;
 use perjury_system_file::syntax::{is_method, is_url};
@@ -324,13 +324,27 @@ impl Http {
     }
 }
 
+fn append(body: &mut Vec<u8>, chunk: &[u8]) -> Result<(), String> {
+    limit::check(body.len() + chunk.len()).map_err(|error| error.to_string())?;
+    body.extend_from_slice(chunk);
+    Ok(())
+}
+
+async fn read_body(mut response: reqwest::Response) -> Result<String, String> {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(|error| innermost_reason(&error))? {
+        append(&mut body, &chunk)?;
+    }
+    Ok(String::from_utf8_lossy(&body).into_owned())
+}
+
 /// The body, or its complete lines if it does not end in time.
-async fn read_stream(mut response: reqwest::Response, end: StreamEnd<'_>) -> reqwest::Result<String> {
+async fn read_stream(mut response: reqwest::Response, end: StreamEnd<'_>) -> Result<String, String> {
     let (mut body, until) = (Vec::new(), Instant::now() + end.after.max(LEAST_LISTENING));
     for chunks in 1.. {
         match tokio::time::timeout_at(until.into(), response.chunk()).await {
             Ok(Ok(Some(chunk))) => {
-                body.extend(chunk);
+                append(&mut body, &chunk)?;
                 if chunks <= MAX_CHUNKS_TO_REJECTION
                     && body.ends_with(b"\n")
                     && (end.is_rejection)(&String::from_utf8_lossy(&body))
@@ -339,7 +353,7 @@ async fn read_stream(mut response: reqwest::Response, end: StreamEnd<'_>) -> req
                 }
             }
             Ok(Ok(None)) => break,
-            Ok(Err(error)) if !body.contains(&b'\n') => return Err(error),
+            Ok(Err(error)) if !body.contains(&b'\n') => return Err(innermost_reason(&error)),
             Ok(Err(_)) | Err(_) => {
                 body.truncate(body.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
                 break;
@@ -362,10 +376,9 @@ async fn read_response(response: reqwest::Response, end: Option<StreamEnd<'_>>) 
     let headers: BTreeMap<String, String> = headers.collect();
     let body = match end {
         Some(end) => read_stream(response, end).await,
-        None => response.text().await,
+        None => read_body(response).await,
     };
-    body.map_err(|error| innermost_reason(&error))
-        .and_then(|text| complete_reply(status.as_u16(), headers, text, framed))
+    body.and_then(|text| complete_reply(status.as_u16(), headers, text, framed))
         .map_or_else(Exchange::Unknown, Exchange::Answered)
 }
 

@@ -8,17 +8,18 @@
 //! A request is one command per line, as `redis-cli` takes them. They are sent one at a time over one connection.
 
 mod commands;
+mod link;
 mod pipeline;
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use redis::{ConnectionLike as _, ErrorKind, ServerError, Value};
-use reqwest::Url;
+use redis::{RedisResult, ServerError, Value};
 use serde_json::json;
 
 use super::{Complete, Connection, Contact, Destination, Exchange, Protocol, Reply, Settings, address_of};
 use commands::Command;
+use link::{Link, time_left};
 pub use pipeline::Pipelines;
 
 const SENTINEL: &str = "redis+sentinel://";
@@ -44,7 +45,7 @@ const MAX_REDIRECTIONS: usize = 3;
 /// One client's connections.
 pub struct Redis {
     settings: Settings,
-    open: HashMap<String, redis::Connection>,
+    open: HashMap<String, Link>,
     last_server: Option<String>,
     contact: Contact,
     /// The number of the connection that it shares with other clients.
@@ -300,33 +301,23 @@ impl Redis {
                 },
             }
         };
-        let left = || deadline.saturating_duration_since(Instant::now());
-        let connect =
-            |url: &str| redis::Client::open(url)?.get_connection_with_timeout(left().max(MIN_TIMEOUT));
-        let mut connection = match self.open.remove(url) {
-            Some(connection) => connection,
-            None => connect(url)
-                // One URL serves a Sentinel and its master, and only one of them may have a password.
-                .or_else(|error| match without_credentials(url) {
-                    Some(url) if error.kind() == ErrorKind::AuthenticationFailed => connect(&url),
-                    _ => Err(error),
-                })
-                .map_err(lost(false))?,
+        let connect = || -> RedisResult<Link> {
+            let mut link = Link::connect(url, deadline)?;
+            // A paused server accepts connections too. This finds out before a write could become indeterminate.
+            link.run(
+                &Command::of(&["CLIENT", "SETINFO", "LIB-NAME", "perjury"]),
+                deadline,
+            )?;
+            Ok(link)
         };
-        let limit = Some(left())
-            .filter(|left| !left.is_zero())
-            .ok_or_else(|| NoAnswer {
-                sent: false,
-                why: "timeout".to_owned(),
-            })?;
-        connection
-            .set_read_timeout(Some(limit))
-            .and_then(|()| connection.set_write_timeout(Some(limit)))
+        let mut connection = self
+            .open
+            .remove(url)
+            .map_or_else(connect, Ok)
             .map_err(lost(false))?;
+        time_left(deadline).map_err(|error| lost(false)(error.into()))?;
         // After an error the connection is dropped, so that a late response is not taken for the next one.
-        let value = connection
-            .req_command(redis::cmd(&command.0[0]).arg(&command.0[1..]))
-            .map_err(lost(true))?;
+        let value = connection.run(command, deadline).map_err(lost(true))?;
         self.open.insert(url.to_owned(), connection);
         self.contact = contact_of(&value);
         Ok(value)
@@ -340,12 +331,6 @@ fn contact_of(response: &Value) -> Contact {
         }
         _ => Contact::Responded,
     }
-}
-
-fn without_credentials(url: &str) -> Option<String> {
-    let mut url = Url::parse(url).ok()?;
-    url.set_password(None).and_then(|()| url.set_username("")).ok()?;
-    Some(url.into())
 }
 
 /// What the commands of a request have done so far.
@@ -457,9 +442,6 @@ fn shortfall(command: &Command, value: &Value) -> Option<String> {
     let acknowledged = command.awaited()?.into_iter().zip(values).all(enough);
     (!acknowledged).then(|| format!("{} returned {}", command.0.join(" "), text(value.clone())))
 }
-
-/// Sockets reject a timeout of zero.
-const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 
 fn text(value: Value) -> String {
     match value {

@@ -1,16 +1,17 @@
 //! Connections that several clients share. Each sends its command without waiting for the responses to the others.
 
 use std::collections::HashMap;
-use std::io::{self, ErrorKind, Write};
-use std::net::{Shutdown, TcpStream, ToSocketAddrs};
+use std::io::{self, ErrorKind};
+use std::net::{Shutdown, TcpStream};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use redis::{IntoConnectionInfo, Parser, Value};
+use redis::Value;
 
 use super::NoAnswer;
 use super::commands::Command;
+use super::link::{self, Link, time_left};
 use crate::protocol::tcp;
 
 type Slot = Arc<Mutex<Option<Pipeline>>>;
@@ -53,13 +54,6 @@ impl Pipelines {
     }
 }
 
-fn time_left(deadline: Instant) -> io::Result<Duration> {
-    let left = deadline.saturating_duration_since(Instant::now());
-    (!left.is_zero())
-        .then_some(left)
-        .ok_or(ErrorKind::TimedOut.into())
-}
-
 #[derive(Debug)]
 struct Pipeline {
     stream: Arc<TcpStream>,
@@ -69,34 +63,15 @@ struct Pipeline {
 
 impl Pipeline {
     fn connect(url: &str, deadline: Instant) -> io::Result<Self> {
-        let info = url.into_connection_info().map_err(io::Error::other)?;
-        let mut stream = Err(ErrorKind::AddrNotAvailable.into());
-        for address in info.addr().to_string().to_socket_addrs()? {
-            stream =
-                stream.or_else(|_: io::Error| TcpStream::connect_timeout(&address, time_left(deadline)?));
-        }
-        let stream = Arc::new(stream?);
-        stream.set_nodelay(true)?;
-        let ((queue, recipients), input) = (mpsc::channel(), Arc::clone(&stream));
-        std::thread::Builder::new().spawn(move || deliver(&input, recipients))?;
-        let (pipeline, settings) = (Pipeline { stream, queue }, info.redis_settings());
-        let run = |words: &[&str]| {
-            let request = pipeline.enqueue()?;
-            request.send(&Command::of(words), deadline)?;
-            request.receive(deadline)
-        };
-        if let Some(password) = settings.password() {
-            // A server without a password rejects this, and serves the commands all the same.
-            run(&Vec::from_iter(
-                ["AUTH"].into_iter().chain(settings.username()).chain([password]),
-            ))?;
-        }
-        if settings.db() != 0 {
-            run(&["SELECT", &settings.db().to_string()])?
-                .extract_error()
-                .map_err(io::Error::other)?;
-        }
-        Ok(pipeline)
+        let link = Link::connect(url, deadline).map_err(|error| match error {
+            _ if error.is_timeout() => ErrorKind::TimedOut.into(),
+            _ if error.is_connection_refusal() => ErrorKind::ConnectionRefused.into(),
+            _ if error.is_connection_dropped() => ErrorKind::ConnectionReset.into(),
+            error => io::Error::other(error),
+        })?;
+        let ((queue, recipients), stream) = (mpsc::channel(), Arc::clone(&link.stream));
+        std::thread::Builder::new().spawn(move || deliver(link, recipients))?;
+        Ok(Pipeline { stream, queue })
     }
 
     /// Takes the next position in the queue, unless the connection has ended.
@@ -119,15 +94,14 @@ impl Drop for Pipeline {
 }
 
 /// Passes each response on as it arrives. When the connection ends, so do all outstanding requests.
-fn deliver(stream: &TcpStream, recipients: Receiver<Sender<Value>>) {
-    let mut parser = Parser::new();
-    while let Ok(value) = parser.parse_value(stream)
+fn deliver(mut link: Link, recipients: Receiver<Sender<Value>>) {
+    while let Ok(value) = link.receive(None)
         && let Ok(recipient) = recipients.try_recv()
     {
         let _ = recipient.send(value);
     }
     drop(recipients);
-    let _ = stream.shutdown(Shutdown::Both);
+    let _ = link.stream.shutdown(Shutdown::Both);
 }
 
 /// An outstanding request. Any error closes its connection, which may hang or hold half a command.
@@ -138,18 +112,12 @@ struct Request {
 
 impl Request {
     fn send(&self, command: &Command, deadline: Instant) -> io::Result<()> {
-        let bytes = redis::cmd(&command.0[0])
-            .arg(&command.0[1..])
-            .get_packed_command();
-        time_left(deadline)
-            .and_then(|left| self.stream.set_write_timeout(Some(left)))
-            .and_then(|()| (&*self.stream).write_all(&bytes))
-            .map_err(|error| {
-                self.close(matches!(
-                    error.kind(),
-                    ErrorKind::WouldBlock | ErrorKind::TimedOut
-                ))
-            })
+        link::send(&self.stream, command, deadline).map_err(|error| {
+            self.close(matches!(
+                error.kind(),
+                ErrorKind::WouldBlock | ErrorKind::TimedOut
+            ))
+        })
     }
 
     fn receive(&self, deadline: Instant) -> io::Result<Value> {

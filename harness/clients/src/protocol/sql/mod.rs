@@ -9,6 +9,7 @@ pub mod mysql;
 pub mod postgres;
 mod statements;
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use perjury_system_file::{protect, unprotect};
@@ -80,6 +81,31 @@ impl Extent {
             Extent::FirstValue => 1,
             Extent::Rows | Extent::All => usize::MAX,
         }
+    }
+}
+
+/// The rows of a result that are kept.
+#[derive(Default)]
+struct KeptRows {
+    rows: Table,
+    bytes: usize,
+}
+
+impl KeptRows {
+    /// Adds a row. `None` is NULL.
+    fn push<'a>(&mut self, values: impl Iterator<Item = Option<Cow<'a, str>>>) -> Result<(), SqlError> {
+        let mut row = Vec::new();
+        for text in values {
+            // A null takes memory too.
+            self.bytes += size_of::<Json>() + text.as_deref().map_or(0, str::len);
+            super::limit::check(self.bytes).map_err(|error| SqlError {
+                code: None,
+                text: error.to_string(),
+            })?;
+            row.push(text.as_deref().map_or(Json::Null, parse_value));
+        }
+        self.rows.push(row);
+        Ok(())
     }
 }
 

@@ -1,12 +1,12 @@
 //! MySQL and MariaDB: `mysql://USER@HOST:PORT/DATABASE`.
 
+use std::borrow::Cow;
 use std::io;
 
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Opts, OptsBuilder, Row, Value};
-use serde_json::Value as Json;
 
-use super::{Dialect, Extent, Session, SqlClient, SqlError, parse_value};
+use super::{Dialect, Extent, KeptRows, Session, SqlClient, SqlError};
 use crate::protocol::{Connection, Settings, Table};
 
 /// Creates a client that connects on its first request.
@@ -36,14 +36,12 @@ fn to_sql_error(error: Error) -> SqlError {
     }
 }
 
-fn values_of(mut row: Row, extent: Extent) -> Vec<Json> {
-    let columns = 0..row.len().min(extent.limit());
-    let values = columns.map(|column| match row.take::<Value, _>(column) {
-        Some(Value::Bytes(text)) => parse_value(&String::from_utf8_lossy(&text)),
-        Some(Value::Int(number)) => Json::from(number),
-        _ => Json::Null,
-    });
-    values.collect()
+fn values_of(row: &Row, extent: Extent) -> impl Iterator<Item = Option<Cow<'_, str>>> {
+    (0..row.len().min(extent.limit())).map(|column| match row.as_ref(column)? {
+        Value::Bytes(text) => Some(String::from_utf8_lossy(text)),
+        Value::Int(number) => Some(number.to_string().into()),
+        _ => None,
+    })
 }
 
 impl Session for Conn {
@@ -74,17 +72,17 @@ impl Session for Conn {
     async fn run(&mut self, statement: &str, extent: Extent) -> Result<Option<Table>, SqlError> {
         let mut result = self.query_iter(statement).await.map_err(to_sql_error)?;
         let returns = !result.columns_ref().is_empty();
-        let mut rows = Table::new();
+        let mut kept = KeptRows::default();
         // A procedure may return several result sets.
-        while !result.is_empty() && rows.len() < extent.limit() {
+        while !result.is_empty() && kept.rows.len() < extent.limit() {
             match result.next().await.map_err(to_sql_error)? {
-                Some(row) => rows.push(values_of(row, extent)),
+                Some(row) => kept.push(values_of(&row, extent))?,
                 None if extent == Extent::FirstValue => break,
                 None => {}
             }
         }
         result.drop_result().await.map_err(to_sql_error)?;
-        Ok(returns.then_some(rows))
+        Ok(returns.then_some(kept.rows))
     }
 
     /// A deadlock, a lock wait timeout, a record that changed since it was read, a duplicate key, or a read-only server or

@@ -1,14 +1,15 @@
 //! PostgreSQL, and databases that use its protocol: `postgres://USER@HOST:PORT/DATABASE`.
 
+use std::borrow::Cow;
 use std::error::Error as _;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use serde_json::Value as Json;
+use futures_util::StreamExt;
 use tokio_postgres::{AsyncMessage, Client, Error, NoTls, SimpleQueryMessage};
 
-use super::{Dialect, Extent, Session, SqlClient, SqlError, parse_value};
+use super::{Dialect, Extent, KeptRows, Session, SqlClient, SqlError};
 use crate::protocol::{Connection, Settings, Table};
 
 /// A connection to a server.
@@ -34,6 +35,25 @@ fn to_sql_error(error: &Error) -> SqlError {
             (None, Some(cause)) => format!("{error}: {cause}"),
             (None, None) => error.to_string(),
         },
+    }
+}
+
+impl Postgres {
+    async fn query(&self, statement: &str, extent: Extent) -> Result<Option<Table>, SqlError> {
+        let messages = self.client.simple_query_raw(statement).await;
+        let mut messages = std::pin::pin!(messages.map_err(|error| to_sql_error(&error))?);
+        let (mut kept, mut returns) = (KeptRows::default(), false);
+        while let Some(message) = messages.next().await {
+            match message.map_err(|error| to_sql_error(&error))? {
+                SimpleQueryMessage::RowDescription(_) => returns = true,
+                SimpleQueryMessage::Row(row) if kept.rows.len() < extent.limit() => {
+                    let columns = 0..row.len().min(extent.limit());
+                    kept.push(columns.map(|column| row.try_get(column).ok().flatten().map(Cow::Borrowed)))?;
+                }
+                _ => {}
+            }
+        }
+        Ok(returns.then_some(kept.rows))
     }
 }
 
@@ -67,27 +87,14 @@ impl Session for Postgres {
     }
 
     async fn run(&mut self, statement: &str, extent: Extent) -> Result<Option<Table>, SqlError> {
-        let messages = self.client.simple_query(statement).await;
+        let result = self.query(statement, extent).await;
         if self.unreplicated.load(Ordering::Relaxed) {
             return Err(SqlError {
                 code: None,
                 text: "committed locally, but the wait for synchronous replication was cancelled".to_owned(),
             });
         }
-        let messages = messages.map_err(|error| to_sql_error(&error))?;
-        let returns = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::RowDescription(_));
-        let rows = messages.iter().filter_map(|message| match message {
-            SimpleQueryMessage::Row(row) => {
-                let value =
-                    |column: usize| row.try_get(column).ok().flatten().map_or(Json::Null, parse_value);
-                Some((0..row.len().min(extent.limit())).map(value).collect())
-            }
-            _ => None,
-        });
-        Ok(messages
-            .iter()
-            .any(returns)
-            .then(|| rows.take(extent.limit()).collect()))
+        result
     }
 
     fn is_closed(&self) -> bool {

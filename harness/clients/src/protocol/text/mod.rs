@@ -26,8 +26,6 @@ pub(super) const PROTOCOLS: &[Protocol] = &[Protocol {
     ..Protocol::new("text", open)
 }];
 
-const MAX_RESPONSE_BYTES: usize = 64 << 20;
-
 const MAX_QUOTED_CHARS: usize = 80;
 
 /// How long a server may take to send what follows a response, such as a prompt.
@@ -118,7 +116,8 @@ impl<S: AsyncRead + Unpin> Reader<S> {
 
     async fn next(&mut self, prompt: Option<&str>) -> io::Result<Piece> {
         let start = self.received.len();
-        while self.received.len() < MAX_RESPONSE_BYTES {
+        loop {
+            super::limit::check(self.received.len())?;
             let available = self.stream.fill_buf().await?;
             if available.is_empty() {
                 return Ok(Piece::Closed);
@@ -140,7 +139,6 @@ impl<S: AsyncRead + Unpin> Reader<S> {
                 ));
             }
         }
-        Err(io::Error::other("the response is too long"))
     }
 
     async fn skip_greeting(&mut self, framing: &Framing) -> io::Result<()> {

@@ -9,9 +9,6 @@ use super::wire::{self, Answer, Command, Credentials, ErrorCode};
 /// How long a server keeps a silent client's session, if its own limits allow it.
 const SESSION_TIMEOUT_MS: i32 = 10_000;
 
-/// A longer message is malformed: by default, servers limit a znode to one megabyte.
-const MAX_MESSAGE_BYTES: usize = 64 << 20;
-
 /// A session, and its current connection.
 #[derive(Default)]
 pub struct Session {
@@ -152,9 +149,7 @@ fn receive(stream: &mut TcpStream, deadline: Instant) -> std::io::Result<Vec<u8>
     set_limits(stream, deadline)?;
     stream.read_exact(&mut length)?;
     let length = u32::from_be_bytes(length) as usize;
-    if length > MAX_MESSAGE_BYTES {
-        return Err(ErrorKind::InvalidData.into());
-    }
+    crate::protocol::limit::check(length)?;
     let mut message = vec![0; length];
     stream.read_exact(&mut message)?;
     Ok(message)

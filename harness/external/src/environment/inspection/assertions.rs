@@ -102,11 +102,10 @@ impl<'a> AssertionReader<'a> {
     fn read_start(&mut self, output: &Output, start: usize) -> io::Result<()> {
         let mut result = Ok(());
         for line in lines_of(&output.evidence.assertions[start - 1])? {
-            let line = line?;
-            match parse(&line) {
-                Ok(Some(assertion)) => self.add(output, (start, line.offset), &assertion),
-                Ok(None) => {}
-                Err(error) => result = result.and(Err(error.into())),
+            match line.and_then(|line| Ok((line.offset, parse(&line)?))) {
+                Ok((offset, Some(assertion))) => self.add(output, (start, offset), &assertion),
+                Ok((_, None)) => {}
+                Err(error) => result = result.and(Err(error)),
             }
         }
         result

@@ -65,13 +65,15 @@ impl<'a> LogReader<'a> {
     }
 
     fn read(&mut self, patterns: &[LogPattern], output: &Output) -> io::Result<ScannedLog> {
-        let mut lines = lines_of(output.log)?;
+        // The other lines may still prove a violation.
+        let mut result = Ok(());
+        let mut lines =
+            lines_of(output.log)?.filter_map(|line| line.map_err(|error| result = Err(error)).ok());
         // The lines around the current one, which is at the index `current`.
         let (mut window, mut current, mut count) = (VecDeque::<Line>::new(), 0, 0);
         loop {
-            for line in lines.by_ref().take(current + MAX_REPORT_LINES - window.len()) {
-                window.push_back(line?);
-            }
+            let missing = current + MAX_REPORT_LINES - window.len();
+            window.extend(lines.by_ref().take(missing));
             let Some(line) = window.get(current) else { break };
             count += 1;
             if let Some(pattern) = patterns.iter().find(|pattern| self.matches(pattern, &line.text)) {
@@ -83,6 +85,8 @@ impl<'a> LogReader<'a> {
                 current += 1;
             }
         }
+        drop(lines);
+        result?;
         Ok(ScannedLog {
             program: output.name.to_owned(),
             lines: count,

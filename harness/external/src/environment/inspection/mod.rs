@@ -11,6 +11,7 @@ use std::path::Path;
 use std::process::Command;
 
 use perjury_engine::event_loop::Inbox;
+use perjury_inject::host::output::read_line;
 use perjury_runtime::Instant;
 use perjury_verdict::output::{ASSERTIONS_VARIABLE, Allowed, Exit, LogReport, MAX_SIGNATURES, NodeOutput};
 
@@ -26,6 +27,9 @@ use perjury_engine::log_reports;
 use perjury_system_file::SystemFile;
 
 const SAMPLE_INTERVAL_NS: u64 = 100_000_000;
+
+/// A longer line is not searched, since a pattern may match a part of it but not the whole.
+const MAX_LINE_BYTES: usize = 4 << 20;
 
 /// The name of the user's driver, and of its log.
 const DRIVER: &str = "driver";
@@ -86,20 +90,30 @@ fn text_of(line: &[u8]) -> String {
     without_colours(String::from_utf8_lossy(line).trim_end()).into_owned()
 }
 
+/// A line that is too long is an error, after which the lines continue.
 fn lines_of(path: &Path) -> io::Result<impl Iterator<Item = io::Result<Line>> + use<>> {
     let file = File::open(path)?;
     let (length, mut end) = (file.metadata()?.len(), 0);
     // The driver may still be writing.
-    let lines = BufReader::new(io::Read::take(file, length)).split(b'\n').zip(1..);
-    Ok(lines.map(move |(bytes, number)| {
-        let (bytes, offset) = (bytes?, end);
-        end += bytes.len() as u64 + 1;
-        Ok(Line {
+    let mut input = BufReader::new(io::Read::take(file, length));
+    Ok((1..).map_while(move |number| {
+        if end >= length {
+            return None;
+        }
+        let (offset, line) = (end, read_line(&mut input, MAX_LINE_BYTES).transpose()?);
+        end = match &line {
+            Ok(bytes) => end + bytes.len() as u64 + 1,
+            Err(error) if error.kind() == io::ErrorKind::FileTooLarge => input
+                .skip_until(b'\n')
+                .map_or(length, |rest| end + (MAX_LINE_BYTES + 1 + rest) as u64),
+            Err(_) => length,
+        };
+        Some(line.map(|bytes| Line {
             number,
             offset,
             text: text_of(&bytes),
             is_complete: end <= length,
-        })
+        }))
     }))
 }
 
