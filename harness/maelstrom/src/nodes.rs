@@ -13,7 +13,7 @@ use perjury_nemesis::Node;
 
 use perjury_inject::host::guard::Guard;
 use perjury_inject::host::output::{MAX_BYTES, lines};
-use perjury_inject::host::{command, spawn};
+use perjury_inject::host::{command, processes, spawn};
 
 /// How long a node whose output has ended may take to exit.
 const EXIT_LIMIT: Duration = Duration::from_secs(2);
@@ -61,6 +61,7 @@ impl Nodes {
         logs: &Path,
         program: Option<&Path>,
     ) -> std::io::Result<Self> {
+        processes::raise_descriptor_limit();
         std::fs::create_dir_all(logs)?;
         let mut guard = Guard::start(program)?;
         let data = tempfile::Builder::new().prefix("perjury-").tempdir()?.keep();

@@ -17,6 +17,7 @@ use nix::unistd::Pid;
 use perjury_clients::message::{Request, Response};
 
 use perjury_clients::protocol::limit;
+use perjury_core::words::sanitize;
 use perjury_engine::event_loop::Interrupter;
 use perjury_engine::{Event, Events, StartError};
 use perjury_inject::host::output;
@@ -30,6 +31,8 @@ const WELCOME_LIMIT: Duration = Duration::from_secs(20);
 
 /// How long the nodes get to log the requests that a driver has abandoned, before the run ends.
 const CLOSING_TIME: Duration = Duration::from_millis(300);
+
+const MAX_QUOTED_CHARS: usize = 2_000;
 
 /// A running driver. Dropping it stops the process.
 #[derive(Debug)]
@@ -121,7 +124,8 @@ impl Driver {
                     Ok(response) => hear(DriverOutput::Answer(response)),
                     Err(error) => {
                         return hear(DriverOutput::Silent(format!(
-                            "invalid response {line:?}: {error}"
+                            "invalid response {:?}: {error}",
+                            sanitize(&line, MAX_QUOTED_CHARS)
                         )));
                     }
                 }
@@ -145,8 +149,9 @@ impl Driver {
                 Ok(driver)
             }
             Ok(Ok(Some((_, line)))) => Err(StartError::new(format!(
-                "invalid response to the hello message: {line:?}; expected a line such as \
-                 {{\"hello\":1,\"ops\":[\"read\",\"write\"]}}"
+                "invalid response to the hello message: {:?}; expected a line such as \
+                 {{\"hello\":1,\"ops\":[\"read\",\"write\"]}}",
+                sanitize(&line, MAX_QUOTED_CHARS)
             ))),
             Ok(Err(error)) => Err(error),
             Ok(Ok(None)) => Err(StartError::new(
