@@ -105,6 +105,8 @@ pub struct Delivery {
     pub owner: Option<usize>,
     /// The number of restarts so far, if clients log in. Each may have ended their sessions.
     pub restarts: u32,
+    /// For `create`: how many of its steps to send, if not all.
+    pub steps: Option<usize>,
 }
 
 impl Delivery {

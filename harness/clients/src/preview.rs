@@ -80,7 +80,8 @@ pub fn find_mistake(system_file: &SystemFile, workload: Option<&str>) -> Option<
     })
 }
 
-fn sample_context(system_file: &SystemFile, arguments: &Json, size: u32) -> Value {
+/// The context of a request with these arguments, and padding up to `size`.
+pub fn sample_context(system_file: &SystemFile, arguments: &Json, size: u32) -> Value {
     // As in a run, the operation's variables hide settings of the same name.
     let own = Value::from(Serde(json!({"key": "k1", SIZE_VARIABLE: size})));
     let rest = json!({"name": "n1", "index": 1, "process": 1, "sequence": 1, ABORT: false, PAUSE_MS: 0});

@@ -30,6 +30,7 @@ pub mod feasible;
 pub mod installed;
 pub mod layout;
 pub mod load;
+mod naming;
 pub mod repertoire;
 pub mod running;
 pub mod simulation;

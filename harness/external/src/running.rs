@@ -2,10 +2,14 @@
 
 use std::hash::{BuildHasher, RandomState};
 
+use perjury_clients::message::{Request, Response};
 use perjury_clients::protocol::Consent;
 use perjury_clients::protocol::secrets::Secrets;
 use perjury_nemesis::faults::lost_response;
 use perjury_system_file::{Problem, SystemFile};
+use serde_json::Value as Json;
+
+use crate::naming::Naming;
 
 /// All IDs have nine digits, so that no key of one run is a key of another.
 const RUN_IDS: std::ops::Range<u32> = 100_000_000..1_000_000_000;
@@ -13,7 +17,7 @@ const RUN_IDS: std::ops::Range<u32> = 100_000_000..1_000_000_000;
 /// If the file is for such a service, says where tests are about to write.
 ///
 /// # Errors
-/// If that is another machine, and the user has not allowed it.
+/// If that is another machine, and the user has not allowed it, or if a request could reach other data there.
 pub fn announce(system_file: &SystemFile) -> Result<Option<String>, Problem> {
     let Some(text) = system_file
         .clients
@@ -26,6 +30,7 @@ pub fn announce(system_file: &SystemFile) -> Result<Option<String>, Problem> {
     let url = system_file.service_url().unwrap_or_default();
     let checked = Consent::of(system_file).check_url(&url);
     checked.map_err(|why| system_file.problem_at(Some(text.line), why))?;
+    Naming::new(system_file, None)?.check()?;
     let url = Secrets::of(system_file, None).redact(&url);
     Ok(Some(format!(
         "about to write to the running service at {url}; the test data stays there"
@@ -45,8 +50,42 @@ pub(crate) fn new_offset(system_file: &SystemFile) -> u64 {
     }
 }
 
+/// Performs an operation on the keys of a run, if that has an ID. The response has the original keys.
+pub(crate) fn with_own_keys(
+    request: &Request,
+    run_id: Option<u32>,
+    perform: impl FnOnce(&Request) -> Response,
+) -> Response {
+    let Some(run_id) = run_id else {
+        return perform(request);
+    };
+    let mut scoped = Request {
+        key: scope_key(&request.key, run_id),
+        ..request.clone()
+    };
+    if request.f != "txn" || request.args.is_some() {
+        return perform(&scoped);
+    }
+    for key in step_keys(&mut scoped.value) {
+        *key = scope_key(key.as_str().unwrap_or_default(), run_id).into();
+    }
+    let mut response = perform(&scoped);
+    for (key, original) in step_keys(&mut response.value).zip(step_keys(&mut request.value.clone())) {
+        *key = original.take();
+    }
+    response
+}
+
+fn step_keys(steps: &mut Json) -> impl Iterator<Item = &mut Json> {
+    steps
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+        .filter_map(|step| step.get_mut(1))
+}
+
 /// A key as the service sees it. `k7` stays `k` and a number, since a template may cut off the `k`.
-pub(crate) fn scope_key(key: &str, run_id: u32) -> String {
+fn scope_key(key: &str, run_id: u32) -> String {
     match key.strip_prefix('k') {
         _ if key.is_empty() => String::new(),
         Some(number) if number.parse::<u64>().is_ok() => format!("k{run_id}{number}"),

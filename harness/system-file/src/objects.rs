@@ -31,7 +31,7 @@ impl ClientTable {
     }
 
     /// The variables that `create` gives to operations.
-    pub(super) fn kept_names(&self) -> Vec<&str> {
+    pub fn kept_names(&self) -> Vec<&str> {
         let names = kept_by(self.create.as_deref().unwrap_or_default());
         names.chain(self.create.as_ref().map(|_| OBJECT)).collect()
     }
@@ -113,7 +113,7 @@ impl SystemFile {
         limits.min_by_key(|(_, count)| *count)
     }
 
-    pub(super) fn count_keys(&self, operation: &str, request: &RequestTemplate) -> Option<usize> {
+    fn count_keys(&self, operation: &str, request: &RequestTemplate) -> Option<usize> {
         let selects = |name: &str| request.selects_by(name);
         let with_source = self.modelled(operation).filter(|one| one.has_source());
         let mut identifying = self

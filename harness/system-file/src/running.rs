@@ -4,7 +4,7 @@ use toml::de::DeTable;
 
 use super::check::Validator;
 use super::read::{Item, SystemFileReader};
-use super::{ProcessGroup, RequestTemplate, SystemFile, placement};
+use super::{ProcessGroup, SystemFile, placement};
 
 /// The variable for the number that makes the keys of a run unique.
 pub const RUN_ID: &str = "run_id";
@@ -57,30 +57,6 @@ impl SystemFile {
                 .to_owned(),
         )
     }
-
-    /// Whether a request addresses data that only this run has.
-    fn is_scoped(&self, operation: &str, request: &RequestTemplate) -> bool {
-        let clients = &self.clients;
-        // Otherwise such a value may be a token, which addresses nothing.
-        let is_setup_scoped = clients.setup.iter().any(|setup| setup.template.uses(RUN_ID));
-        let from_setup = clients
-            .from_setup
-            .iter()
-            .filter(|_| is_setup_scoped)
-            .map(|value| value.name.as_str());
-        let mut own = from_setup.chain([RUN_ID]);
-        if own.any(|name| request.uses(name) || clients.url.iter().any(|url| url.template.uses(name))) {
-            return true;
-        }
-        match self
-            .built_in_operation(operation)
-            .filter(|_| self.modelled(operation).is_none())
-        {
-            Some(row) if row.key == "txn" => false,
-            Some(row) if row.key == "generate" => true,
-            _ => self.count_keys(operation, request).is_none(),
-        }
-    }
 }
 
 impl Validator<'_> {
@@ -102,16 +78,9 @@ impl Validator<'_> {
         for (name, first) in &clients.operations {
             let is_built_in =
                 system_file.built_in_operation(name).is_some() && system_file.modelled(name).is_none();
-            for request in first.variants() {
-                let what = if is_built_in && UNSCOPED.contains(&name.as_str()) {
-                    "needs [node], because its keys cannot be unique to a run"
-                } else if !system_file.is_scoped(name, request) {
-                    "would meet the data of earlier runs\n\
-                     hint: use all of {{ key }}, a value that `create` keeps, or {{ run_id }} in its request"
-                } else {
-                    continue;
-                };
-                self.add_problem(Some(request.text.line), format!("`{name}` {what}"));
+            if is_built_in && UNSCOPED.contains(&name.as_str()) {
+                let what = format!("`{name}` needs [node], because its keys cannot be unique to a run");
+                self.add_problem(Some(first.text.line), what);
             }
         }
     }
@@ -134,17 +103,7 @@ mod tests {
         ))
         .unwrap();
         assert!(file.cluster_size(None) == Ok(1) && file.cluster_size(Some(3)).is_err());
-        assert!(parse("txn = 'POST /t{{ run_id }} {{ steps|tojson }}'").is_ok());
         for (lines, expected) in [
-            ("read = 'GET /'", "3: `read` would meet the data of earlier runs"),
-            ("read = 'GET /{{ key[-1] }}'", "earlier runs"),
-            ("read = 'GET /{{ key[:8] }}'", "earlier runs"),
-            ("read = 'GET /{{ key[-3:] }}'", "earlier runs"),
-            (
-                "setup = 'POST /'\nfrom_setup.token = 'text'\nread = 'GET /?{{ token }}'",
-                "earlier runs",
-            ),
-            ("txn = 'POST / {{ steps|tojson }}'", "earlier runs"),
             ("driver = 'x'", "needs [node]"),
             (
                 &format!("{READ}\n[fault.a]\ndo = 'x'\nstopped = true"),

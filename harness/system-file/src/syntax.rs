@@ -101,6 +101,26 @@ pub fn is_url(target: &str) -> bool {
     target.contains("://") && !target.starts_with(['/', '?'])
 }
 
+/// Splits a rendered template into its HTTP requests.
+pub fn split_requests(text: &str) -> Vec<String> {
+    // Redis and SQL have `GET` and `DELETE` too.
+    let has_path = |line: &str| {
+        is_http(line)
+            && line
+                .split_whitespace()
+                .nth(1)
+                .is_some_and(|path| path.starts_with('/') || path.contains("://"))
+    };
+    let mut requests: Vec<String> = Vec::new();
+    for line in text.split_inclusive('\n') {
+        match requests.last_mut() {
+            Some(last) if !has_path(line) || !has_path(last) => last.push_str(line),
+            _ => requests.push(line.to_owned()),
+        }
+    }
+    requests.iter().map(|request| request.trim().to_owned()).collect()
+}
+
 /// Splits a string at a separator that is neither quoted nor escaped as in a shell.
 pub fn split_unquoted(text: &str, separator: char) -> impl Iterator<Item = &str> {
     let (mut quote, mut escaped) = (None, false);

@@ -9,6 +9,7 @@ mod library;
 mod logs;
 mod own_checks;
 mod own_faults;
+mod ownership;
 mod regressions;
 mod restarts;
 mod search;
@@ -27,6 +28,7 @@ tests! {
     ..logs::tests();
     ..own_checks::tests();
     ..own_faults::tests();
+    ..ownership::tests();
     ..regressions::tests();
     ..restarts::tests();
     ..search::tests();

@@ -318,6 +318,11 @@ impl Model {
         self.operations.iter().find(|one| one.name == name)
     }
 
+    /// The operation from whose earlier call this one takes arguments.
+    pub fn source_of(&self, name: &str) -> Option<&Definition> {
+        self.operations.get(self.operation(name)?.source?)
+    }
+
     /// The arguments of one call of an operation, unless they need an earlier call.
     pub fn example_arguments(&self, name: &str) -> Option<Data> {
         let index = self

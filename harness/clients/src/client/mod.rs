@@ -30,7 +30,7 @@ use crate::protocol::{
 use crate::statements::Statements;
 pub use logins::Logins;
 use perjury_system_file::padding;
-use perjury_system_file::syntax::is_http;
+use perjury_system_file::syntax::split_requests;
 use perjury_system_file::{
     ABORT, CREATE, LOGIN, OBJECT, PAUSE_MS, PROCESS, REQUEST_ID, RequestTemplate, SEQUENCE, SystemFile,
 };
@@ -135,6 +135,7 @@ impl TemplateClient<'_> {
         let outcome = match variant {
             None if request.f == CREATE => {
                 let steps = self.system_file.clients.create.as_deref().unwrap_or_default();
+                let steps = &steps[..request.delivery.steps.unwrap_or(steps.len())];
                 self.prepare(request, steps, connection, deadline, &mut log)
             }
             Some(action) if action.earlier.is_empty() => {
@@ -755,26 +756,6 @@ fn interpret_stream(rules: &Rules<'_>, f: &str, messages: Vec<Reply>) -> Decisio
         outcome: Outcome::Ok(result),
         rule,
     }
-}
-
-/// Splits a rendered template into its HTTP requests.
-fn split_requests(text: &str) -> Vec<String> {
-    // Redis and SQL have `GET` and `DELETE` too.
-    let has_path = |line: &str| {
-        is_http(line)
-            && line
-                .split_whitespace()
-                .nth(1)
-                .is_some_and(|path| path.starts_with('/') || path.contains("://"))
-    };
-    let mut requests: Vec<String> = Vec::new();
-    for line in text.split_inclusive('\n') {
-        match requests.last_mut() {
-            Some(last) if !has_path(line) || !has_path(last) => last.push_str(line),
-            _ => requests.push(line.to_owned()),
-        }
-    }
-    requests.iter().map(|request| request.trim().to_owned()).collect()
 }
 
 #[cfg(test)]

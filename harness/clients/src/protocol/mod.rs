@@ -434,6 +434,12 @@ pub struct Protocol {
     pub open: Open,
     /// Keeps each value that a script's template inserted within one argument or string of the request.
     pub quote: fn(&str) -> String,
+    /// The servers of a URL, each as `HOST:PORT` or the path of a Unix socket.
+    pub servers: fn(&str) -> Vec<String>,
+    /// For each command of a request, the part that names its data and has no room for a tag.
+    pub address: fn(&str) -> Vec<String>,
+    /// The parts of a request that could name its data.
+    pub content: fn(&str) -> Vec<String>,
     /// The keys of a system file that belong to it.
     pub keys: &'static [&'static str],
     /// Finds the mistakes in a file's requests, each with its line, or 0 if that is not known.
@@ -468,6 +474,9 @@ impl Protocol {
             scheme,
             open,
             quote: unprotect,
+            servers: |url| vec![address_of(url).to_owned()],
+            address: |_| Vec::new(),
+            content: |request| vec![request.to_owned()],
             keys: &[],
             check: |_| Vec::new(),
             has_headers: false,
@@ -511,6 +520,28 @@ fn protocols() -> impl Iterator<Item = Protocol> {
     modules.into_iter().flatten().copied()
 }
 
+/// [`Protocol::servers`] for a protocol with a default port.
+fn server_of(url: &str, default_port: u16) -> Vec<String> {
+    let url = reqwest::Url::parse(url).ok();
+    let server = |url: reqwest::Url| {
+        Some(format!(
+            "{}:{}",
+            url.host_str()?,
+            url.port_or_known_default().unwrap_or(default_port)
+        ))
+    };
+    Vec::from_iter(url.and_then(server))
+}
+
+/// [`Protocol::address`] for commands whose arguments are keys and values.
+fn commands_with_arguments(request: &str) -> Vec<String> {
+    let commands = request.split(['\n', ';']).map(str::trim);
+    commands
+        .filter(|command| command.contains(' '))
+        .map(str::to_owned)
+        .collect()
+}
+
 /// [`Protocol::quote`] for requests that are split into words as in a shell.
 fn quote_words(request: &str) -> String {
     let words = split_command(request).ok();
@@ -521,6 +552,24 @@ fn quote_words(request: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_url_has_the_servers_that_its_client_connects_to() {
+        for (url, expected) in [
+            ("http://u:p@localhost/a", "localhost:80"),
+            ("s3+https://u:p@localhost", "localhost:443"),
+            ("redis://:p@[::1]/1", "[::1]:6379"),
+            ("zookeeper://localhost:1", "localhost:1"),
+            ("mysql://u@localhost/d", "localhost:3306"),
+            ("mysql://u@localhost/d?socket=/a/s", "/a/s"),
+            ("postgres://u@a:1,b/d", "a:1 b:5432"),
+            ("postgres://u@a:1/d?hostaddr=127.0.0.2", "127.0.0.2:1"),
+            ("postgres:///d?host=/a", "/a/.s.PGSQL.5432"),
+        ] {
+            let protocol = Protocol::find(url.split("://").next().unwrap()).unwrap();
+            assert_eq!((protocol.servers)(url).join(" "), expected);
+        }
+    }
 
     #[test]
     fn a_value_stays_one_argument_or_string_in_each_protocol() {

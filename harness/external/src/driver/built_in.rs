@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::routes::{Route, Routes};
 use crate::driver::{DriverConfig, Hello, Welcome};
 use crate::layout::Layout;
+use crate::running;
 use perjury_clients::client::{Logins, Session, TemplateClient};
 use perjury_clients::meaning::Forms;
 use perjury_clients::message::{Details, Mistake, Request, Response, SETUP};
@@ -275,7 +276,9 @@ fn serve_client(
                 if request.f == table::NAME && shared.system_file.sends_statements() {
                     return asker.run_step(&request, &shared.statements);
                 }
-                let mut response = session.carry_out(asker, &request, connection);
+                let mut response = running::with_own_keys(&request, shared.layout.run_id, |request| {
+                    session.carry_out(asker, request, connection)
+                });
                 let node = shared
                     .layout
                     .node_at(connection.last_server().unwrap_or(to.address()));

@@ -16,13 +16,13 @@ use perjury_runner::HarnessErrorKind;
 use perjury_runtime::mpsc::Sender;
 use perjury_system_file::{SystemFile, split_command};
 
+use super::addresses::OwnAddresses;
 use super::inspection::OutputState;
 use super::logs::Log;
 use super::responses::{self, FormLog, Kills};
-use super::{LoopEvent, addresses};
+use super::{LoopEvent, addresses_by_node};
 use crate::driver::{Driver, DriverConfig, DriverOutput, EmbeddedDriver, Hello, SendRequest};
 use crate::layout::Layout;
-use crate::running;
 
 /// What starting them needs.
 pub(super) struct DriverLaunch<'a> {
@@ -37,6 +37,7 @@ pub(super) struct DriverLaunch<'a> {
     pub secrets: &'a Arc<Secrets>,
     pub kills: &'a Kills,
     pub events: &'a Sender<LoopEvent>,
+    pub own_addresses: OwnAddresses,
 }
 
 pub(super) struct Drivers {
@@ -46,7 +47,7 @@ pub(super) struct Drivers {
     /// Those of the built-in driver and of the user's.
     logs: [Log; 2],
     pub forms: FormLog,
-    run_id: Option<u32>,
+    pub own_addresses: OwnAddresses,
 }
 
 impl Drivers {
@@ -66,12 +67,13 @@ impl Drivers {
             secrets,
             kills,
             events,
+            own_addresses,
         } = launch;
         let cannot = |what: &str, error: std::io::Error| StartError::new(format!("{what}: {error}"));
         let failed = |why: String| StartError::new(secrets.redact(&why));
         let hello = Hello {
             hello: 1,
-            nodes: addresses(layout, |address| address.direct.to_string()),
+            nodes: addresses_by_node(layout, |address| address.direct.to_string()),
             workload: workload.to_owned(),
             system_file: None,
         };
@@ -150,7 +152,7 @@ impl Drivers {
             built_in,
             logs,
             forms,
-            run_id: layout.run_id,
+            own_addresses,
         })
     }
 
@@ -173,19 +175,10 @@ impl Drivers {
         self.logs[usize::from(self.user.is_some())].last_lines()
     }
 
-    /// A request with the key that the system gets.
-    pub fn scoped(&self, request: Request) -> Request {
-        match self.run_id {
-            Some(id) => Request {
-                key: running::scope_key(&request.key, id),
-                ..request
-            },
-            None => request,
-        }
-    }
-
     pub fn send(&mut self, request: Request) {
-        let request = self.scoped(request);
+        if self.own_addresses.check().is_err() {
+            return;
+        }
         // If the driver does not accept the request, the operation times out and is indeterminate.
         let _ = match &mut self.embedded {
             Some(send) => send(request),

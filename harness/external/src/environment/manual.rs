@@ -84,14 +84,14 @@ impl ExternalCluster {
         Ok(response)
     }
 
-    fn send_operation_once(
+    pub(super) fn manual_request(
         &mut self,
         node: Node,
         (f, key): (&str, &str),
         arguments: [Json; 3],
         delivery: Delivery,
         limit: Duration,
-    ) -> Result<Response, StartError> {
+    ) -> Request {
         let [value, old, new] = arguments;
         let mut request = Request {
             session: None,
@@ -118,6 +118,18 @@ impl ExternalCluster {
             delivery,
         };
         self.calls.sessions.number(&self.system_file, &mut request);
+        request
+    }
+
+    fn send_operation_once(
+        &mut self,
+        node: Node,
+        call: (&str, &str),
+        arguments: [Json; 3],
+        delivery: Delivery,
+        limit: Duration,
+    ) -> Result<Response, StartError> {
+        let request = self.manual_request(node, call, arguments, delivery, limit);
         let mut next = self.calls.objects.prepare(request);
         loop {
             match next {
@@ -130,8 +142,8 @@ impl ExternalCluster {
         }
     }
 
-    fn exchange(&mut self, request: Request, limit: Duration) -> Result<Response, StartError> {
-        let request = self.drivers.scoped(request);
+    pub(super) fn exchange(&mut self, request: Request, limit: Duration) -> Result<Response, StartError> {
+        self.drivers.own_addresses.check().map_err(StartError::new)?;
         let driver = self.drivers.for_operations();
         driver
             .send(&request)

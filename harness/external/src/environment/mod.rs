@@ -2,6 +2,7 @@
 //!
 //! One thread owns the runner and the programs. Other threads read the output of drivers and programs, and put it into one queue.
 
+mod addresses;
 mod calls;
 mod command_disk;
 pub(super) mod directories;
@@ -22,6 +23,7 @@ mod old_data;
 mod outside_files;
 pub(super) mod outside_reads;
 pub(super) mod outside_state;
+mod ownership;
 mod polling;
 mod procedures;
 mod programs;
@@ -165,6 +167,8 @@ enum LoopEvent {
     },
     /// A procedure's thread needs to run a function on the cluster.
     Call(Box<dyn FnOnce(&mut ExternalCluster) + Send>),
+    /// A server that the cluster did not start has one of its addresses.
+    AddressTaken(String),
     /// The user interrupted the run.
     Interrupted,
 }
@@ -294,6 +298,9 @@ impl ExternalCluster {
             }
         }
         let failed = |why: String| StartError::new(secrets.redact(&why));
+        let (sender, events) = mpsc::channel();
+        let own_addresses =
+            addresses::OwnAddresses::claim(&system_file, &layout, &*net, &sender).map_err(failed)?;
         let mut store_relays = store_relays
             .then(|| StoreRelays::start(&mut *net, program.as_deref(), &system_file, &mut layout))
             .transpose()
@@ -331,7 +338,6 @@ impl ExternalCluster {
         let relay = relay
             .transpose()
             .map_err(|error| cannot("cannot start the relay", error))?;
-        let (sender, events) = mpsc::channel();
         store_relays.forward_reports(&programs.failpoints, &sender);
         for host in (1..=nodes).filter_map(|node| net.remote_host(Node(node))) {
             let sender = sender.clone();
@@ -354,6 +360,7 @@ impl ExternalCluster {
             secrets: &secrets,
             kills: &programs.kills,
             events: &sender,
+            own_addresses,
         };
         let drivers = Drivers::start(launch, &mut *net, guard.as_mut(), &mut output)?;
         let system_file = Arc::new(system_file);
@@ -448,7 +455,7 @@ impl ExternalCluster {
 
     /// Where the nodes' ports are, as clients reach them.
     pub fn client_addresses(&self) -> BTreeMap<String, BTreeMap<String, String>> {
-        addresses(&self.layout, |address| address.direct.to_string())
+        addresses_by_node(&self.layout, |address| address.direct.to_string())
     }
 
     /// The node that is currently known to lead.
@@ -466,6 +473,7 @@ impl ExternalCluster {
             queries: &mut self.queries,
             driver: &mut self.drivers.built_in,
             user_driver: self.drivers.user.as_mut(),
+            own_addresses: &mut self.drivers.own_addresses,
             net: &mut *self.net,
             event_sender: &self.event_sender,
             system_file: &self.system_file,
@@ -493,7 +501,7 @@ impl Drop for ExternalCluster {
     }
 }
 
-fn addresses(
+fn addresses_by_node(
     layout: &Layout,
     show: impl Fn(&Address) -> String,
 ) -> BTreeMap<String, BTreeMap<String, String>> {

@@ -11,6 +11,7 @@ use perjury_inject::net::Net;
 use perjury_runtime::mpsc::Sender;
 
 use super::LoopEvent;
+use super::addresses::OwnAddresses;
 use super::programs::Programs;
 use crate::driver::Driver;
 use crate::layout::Layout;
@@ -164,6 +165,7 @@ pub(super) struct Querier<'a> {
     pub queries: &'a mut Queries,
     pub driver: &'a mut Driver,
     pub user_driver: Option<&'a mut Driver>,
+    pub own_addresses: &'a mut OwnAddresses,
     pub net: &'a mut dyn Net,
     pub event_sender: &'a Sender<LoopEvent>,
     pub system_file: &'a SystemFile,
@@ -188,6 +190,10 @@ impl Querier<'_> {
             setup: self.layout.from_setup.clone(),
             ..request
         };
+        if let Err(why) = self.own_addresses.check() {
+            self.answered_here(id, Exchange::NotDone(why));
+            return id;
+        }
         let sent = match &mut self.user_driver {
             Some(driver) if request.f == LEADER => driver.send(&request),
             _ => self.driver.send(&request),

@@ -323,6 +323,12 @@ impl ExternalCluster {
                 return self.on_exit(index, &report);
             }
             LoopEvent::Reported { index, report, .. } => self.on_reported(index, report),
+            LoopEvent::AddressTaken(why) => {
+                return Some(Input::HarnessError(HarnessError::new(
+                    HarnessErrorKind::StartFailed,
+                    why,
+                )));
+            }
             LoopEvent::Call(call) => call(self),
             LoopEvent::Interrupted => {
                 self.procedures.is_interrupted = true;

@@ -80,6 +80,8 @@ impl ExternalCluster {
         (setup, is_client): (&LocatedTemplate, bool),
         send: impl FnOnce(&mut Self, Duration) -> Result<Response, StartError>,
     ) -> Result<Result<(), String>, StartError> {
+        // A command may connect to the nodes too.
+        self.drivers.own_addresses.check().map_err(StartError::new)?;
         let began = Instant::now();
         let response = send(self, REQUEST_LIMIT + time.spare)?;
         let used = began.elapsed().saturating_sub(REQUEST_LIMIT).min(time.spare);

@@ -97,9 +97,17 @@ impl ExternalCluster {
                 }
             }
         }
+        let deadline = Instant::now() + timeout;
+        while let Some(address) = self.drivers.own_addresses.awaited() {
+            // No query has this id. It notices a program that has exited.
+            self.wait_at_most(0, Duration::ZERO)?;
+            self.wait_on(0, deadline, |_| format!("is not listening yet ({address})"))?;
+        }
+        self.drivers.own_addresses.check().map_err(StartError::new)?;
         self.set_up_clients(SetupTime::new(Instant::now() + timeout, timeout))?;
         self.require_setup_values()?;
         self.log_in_clients(Instant::now() + timeout)?;
+        self.confirm_ownership(Instant::now() + timeout)?;
         if system_file.durable_setup {
             self.programs.write_back();
         }
@@ -408,6 +416,7 @@ impl ExternalCluster {
                 Ok(LoopEvent::Silent { what, why, .. }) => {
                     return Err(StartError::new(format!("{what}: {why}")));
                 }
+                Ok(LoopEvent::AddressTaken(why)) => return Err(StartError::new(why)),
                 Ok(LoopEvent::Interrupted) => return Err(StartError::new("interrupted".to_owned())),
                 Err(RecvTimeoutError::Disconnected) => {
                     return Err(StartError::new(

@@ -16,6 +16,7 @@ use crate::host::RemoteHost;
 
 pub mod fate;
 pub mod faults;
+mod foreign;
 mod loopback;
 #[cfg(target_os = "linux")]
 pub mod namespaces;
@@ -28,6 +29,7 @@ mod sockets;
 pub mod store_relay;
 
 pub use faults::Hits;
+pub use foreign::ListenerWatch;
 pub use loopback::LoopbackNet;
 #[cfg(target_os = "linux")]
 pub use {namespaces::Namespaces, proxies::Proxies};

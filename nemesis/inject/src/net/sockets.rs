@@ -10,6 +10,8 @@ use rustix::net::{
     AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with,
 };
 
+use super::foreign::Listener;
+
 /// A socket's inode number, as shown in `/proc/PID/fd`.
 pub type Inode = u32;
 
@@ -86,6 +88,16 @@ impl Sockets {
 
     /// Whether a socket would receive a datagram or a new connection.
     pub fn receives(&self, protocol: u8, source: SocketAddr, target: SocketAddr) -> bool {
+        self.find_receiver(protocol, source, target).is_some()
+    }
+
+    /// The socket that would accept a local connection to this address.
+    pub fn find_listener(&self, at: SocketAddr) -> Option<Listener> {
+        self.find_receiver(TCP, at, at)
+            .filter(|listener| listener.inode != 0)
+    }
+
+    fn find_receiver(&self, protocol: u8, source: SocketAddr, target: SocketAddr) -> Option<Listener> {
         let family = if target.is_ipv4() { IPV4 } else { IPV6 };
         // The kernel takes the addresses of UDP in the opposite order. Without a source port, only a listener matches.
         let (near, far) = match protocol {
@@ -94,9 +106,14 @@ impl Sockets {
         };
         let mut answer = [0; 1024];
         self.send_request(build_request(family, protocol, ANY_STATE, REQUEST, near, far))
-            .is_ok()
-            && recv(&self.0, &mut answer[..], RecvFlags::empty()).is_ok()
-            && matches!(parse_message(&answer), Some((BY_FAMILY, _)))
+            .ok()?;
+        recv(&self.0, &mut answer[..], RecvFlags::empty()).ok()?;
+        let (_, body) = parse_message(&answer).filter(|(kind, _)| *kind == BY_FAMILY)?;
+        let word = |at: usize| Some(u32::from_ne_bytes(*body.get(at..)?.first_chunk()?));
+        Some(Listener {
+            user: word(64)?,
+            inode: word(68)?,
+        })
     }
 
     /// All established TCP connections.

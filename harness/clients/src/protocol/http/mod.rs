@@ -23,13 +23,30 @@ use super::{
     StatusKind, StreamEnd, json,
 };
 pub use cookies::Jar;
-use perjury_system_file::syntax::{is_method, is_url};
+use perjury_system_file::syntax::{is_method, is_url, split_requests};
 
 const fn protocol(scheme: &'static str) -> Protocol {
     Protocol {
         has_headers: true,
+        servers: |url| super::server_of(url.trim_start_matches(s3::SCHEME_PREFIX), 0),
+        address: paths,
         ..Protocol::new(scheme, open)
     }
+}
+
+/// The target of each request, without its parameters.
+fn paths(text: &str) -> Vec<String> {
+    let path = |request: &String| {
+        Some(
+            request
+                .split_whitespace()
+                .nth(1)?
+                .split(['?', '#', ';'])
+                .next()?
+                .to_owned(),
+        )
+    };
+    split_requests(text).iter().filter_map(path).collect()
 }
 
 pub(super) const PROTOCOLS: &[Protocol] = &[

@@ -67,6 +67,8 @@ pub fn open(settings: &Settings) -> Result<Box<dyn Connection>, String> {
 
 const REDIS: Protocol = Protocol {
     quote: super::quote_words,
+    servers: |url| super::server_of(url, 6379),
+    address: super::commands_with_arguments,
     ..Protocol::new("redis", open)
 };
 

@@ -30,6 +30,9 @@ pub(super) const PROTOCOLS: &[Protocol] = &[
             short_lock_timeout: "SET innodb_lock_wait_timeout = 0, lock_wait_timeout = 0",
             has_cursors: false,
         }),
+        servers: mysql::servers,
+        address: |request| statements::data_statements(request, Dialect::MySql),
+        content: |_| Vec::new(),
         ..Protocol::new("mysql", mysql::open)
     },
     Protocol {
@@ -39,6 +42,9 @@ pub(super) const PROTOCOLS: &[Protocol] = &[
             short_lock_timeout: "SET lock_timeout = 5",
             has_cursors: true,
         }),
+        servers: postgres::servers,
+        address: |request| statements::data_statements(request, Dialect::Postgres),
+        content: |_| Vec::new(),
         ..Protocol::new("postgres", postgres::open)
     },
 ];

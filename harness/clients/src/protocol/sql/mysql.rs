@@ -23,6 +23,18 @@ fn options(url: &str) -> Result<Opts, String> {
     Ok(OptsBuilder::from_opts(opts).prefer_socket(false).into())
 }
 
+pub(super) fn servers(url: &str) -> Vec<String> {
+    Vec::from_iter(options(url).map(|options| {
+        match options.socket() {
+            Some(path) => std::path::absolute(path)
+                .unwrap_or_default()
+                .display()
+                .to_string(),
+            None => format!("{}:{}", options.ip_or_hostname(), options.tcp_port()),
+        }
+    }))
+}
+
 fn to_sql_error(error: Error) -> SqlError {
     match error {
         Error::Server(answer) => SqlError {

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value as Json;
-use tokio_postgres::{AsyncMessage, Client, Error, NoTls, SimpleQueryMessage};
+use tokio_postgres::config::Host;
+use tokio_postgres::{AsyncMessage, Client, Config, Error, NoTls, SimpleQueryMessage};
 
 use super::{Dialect, Extent, Session, SqlClient, SqlError, parse_value};
 use crate::protocol::{Connection, Settings, Table};
@@ -24,6 +25,25 @@ struct Postgres {
 /// Never.
 pub fn open(_: &Settings) -> Result<Box<dyn Connection>, String> {
     Ok(Box::new(SqlClient::<Postgres>::new()))
+}
+
+pub(super) fn servers(url: &str) -> Vec<String> {
+    let config: Config = url.parse().unwrap_or_default();
+    let hosts = match config.get_hostaddrs() {
+        [] => config.get_hosts().to_vec(),
+        addresses => addresses.iter().map(|ip| Host::Tcp(ip.to_string())).collect(),
+    };
+    let ports = config
+        .get_ports()
+        .iter()
+        .copied()
+        .cycle()
+        .chain(std::iter::repeat(5432));
+    let servers = hosts.iter().zip(ports).map(|(host, port)| match host {
+        Host::Tcp(name) => format!("{name}:{port}"),
+        Host::Unix(folder) => format!("{}/.s.PGSQL.{port}", folder.display()),
+    });
+    servers.collect()
 }
 
 fn to_sql_error(error: &Error) -> SqlError {

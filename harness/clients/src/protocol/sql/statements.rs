@@ -79,6 +79,22 @@ pub(super) fn split(text: &str, dialect: Dialect) -> Vec<Statement<'_>> {
     statements
 }
 
+/// The statements that may read or write data, without their comments and whitespace.
+pub(super) fn data_statements(text: &str, dialect: Dialect) -> Vec<String> {
+    let tokens = |Statement { mut text, .. }| {
+        let mut tokens = String::new();
+        while !text.is_empty() {
+            let (length, counts) = next_token(text, dialect);
+            tokens.extend(counts.then_some(&text[..length]));
+            text = &text[length..];
+        }
+        tokens
+    };
+    let statements = split(text, dialect).into_iter();
+    let has_data = |one: &Statement<'_>| matches!(one.kind, Kind::Query | Kind::Write | Kind::Other);
+    statements.filter(has_data).map(tokens).collect()
+}
+
 /// The length of the first token, and whether it is neither whitespace nor a comment.
 fn next_token(text: &str, dialect: Dialect) -> (usize, bool) {
     let mysql = dialect == Dialect::MySql;

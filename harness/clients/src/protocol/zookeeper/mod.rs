@@ -30,6 +30,7 @@ use wire::{Answer, Command, ErrorCode};
 
 pub(super) const PROTOCOLS: &[Protocol] = &[Protocol {
     quote: super::quote_words,
+    address: super::commands_with_arguments,
     ..Protocol::new("zookeeper", open)
 }];
 
