@@ -152,7 +152,7 @@ impl ExternalConfig {
 enum LoopEvent {
     /// A driver responded, or a query command finished.
     Answered(Response),
-    /// A driver or a host is gone.
+    /// A driver or a host is gone, or a program has exceeded a limit.
     Silent {
         what: &'static str,
         kind: HarnessErrorKind,
@@ -361,6 +361,7 @@ impl ExternalCluster {
             kills: &programs.kills,
             events: &sender,
             own_addresses,
+            progress: &progress,
         };
         let drivers = Drivers::start(launch, &mut *net, guard.as_mut(), &mut output)?;
         let system_file = Arc::new(system_file);
