@@ -10,6 +10,7 @@ mod limits;
 mod logs;
 mod own_checks;
 mod own_faults;
+mod ownership;
 mod regressions;
 mod restarts;
 mod search;
@@ -29,6 +30,7 @@ tests! {
     ..logs::tests();
     ..own_checks::tests();
     ..own_faults::tests();
+    ..ownership::tests();
     ..regressions::tests();
     ..restarts::tests();
     ..search::tests();
