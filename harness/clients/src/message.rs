@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use crate::protocol::secrets::Credential;
 use crate::protocol::{Exchange, Reply, json};
 
 /// A request to the built-in driver: send the line of a script in `key` through the clients' protocol.
@@ -221,9 +222,9 @@ pub struct Details {
     /// Set if the system file may be the reason why the request failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mistake: Option<Box<Mistake>>,
-    /// New credentials of the client's session.
+    /// The credentials that clients have received since the last response.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub secrets: Vec<String>,
+    pub secrets: Vec<Credential>,
 }
 
 /// A request that cannot be sent, or whose response blames it.

@@ -24,19 +24,15 @@ pub fn redact(record: &TestRecord) -> TestRecord {
         return record;
     };
     let secrets = Secrets::of(&system_file, None);
-    record
-        .settings
-        .values_mut()
-        .for_each(|value| *value = secrets.redact_value(value));
-    stored.text = secrets.redact(&system_file.text);
-    // `check` reads custom workloads from the stored text.
-    let is_intact = stored.text == system_file.text
-        || parse(stored, &stored.text, &record.settings).is_some_and(|read| {
-            workloads(&read) == workloads(&system_file) && models(&read) == models(&system_file)
-        });
-    if !is_intact {
-        stored.text = secrets.redact_sparingly(&system_file.text);
+    for (name, value) in &mut record.settings {
+        *value = secrets.redact_setting(name, value);
     }
+    // `check` reads custom workloads from the stored text.
+    stored.text = secrets.redact_file(&system_file.text, |text| {
+        parse(stored, text, &record.settings).is_some_and(|read| {
+            workloads(&read) == workloads(&system_file) && models(&read) == models(&system_file)
+        })
+    });
     match TestSpec::of_record(&record) {
         Some(spec) => redact_spec(&spec, &system_file).store_in(&mut record),
         None => record.command = secrets.redact(&record.command),
@@ -61,7 +57,7 @@ pub fn redact_spec(spec: &TestSpec, system_file: &SystemFile) -> TestSpec {
     let mut spec = spec.clone();
     for (name, value) in &mut spec.settings {
         // An overridden value is dropped: it may be a credential that is not known as one.
-        *value = secrets.redact_value(system_file.settings.get(name).unwrap_or(value));
+        *value = secrets.redact_setting(name, system_file.settings.get(name).unwrap_or(value));
     }
     spec
 }
@@ -84,11 +80,11 @@ pub(super) fn redact_finding(mut finding: Finding, system_file: &SystemFile) -> 
 
 /// The text of a system file without its credentials.
 pub fn redact_file(system_file: &SystemFile) -> String {
-    Secrets::of(system_file, None).redact(&system_file.text)
+    Secrets::of(system_file, None).redact_file(&system_file.text, |_| true)
 }
 
 /// Whether `stored` is `text` with parts of its lines redacted. Which parts those are depends on the version that stored it.
-fn is_redacted_form(stored: &str, text: &str) -> bool {
+pub fn is_redacted_form(stored: &str, text: &str) -> bool {
     let matches = |(stored, line): (&str, &str)| {
         let Some((head, rest)) = stored.split_once(REDACTED) else {
             return stored == line;
@@ -102,11 +98,11 @@ fn is_redacted_form(stored: &str, text: &str) -> bool {
     stored.lines().count() == text.lines().count() && stored.lines().zip(text.lines()).all(matches)
 }
 
-/// Puts the credentials back into a stored record: settings from `given`, and the rest from the system file.
+/// Puts the settings from `given` back into a stored record.
 ///
 /// # Errors
-/// If something is missing, with what to supply.
-pub fn restore(record: &mut TestRecord, given: &[(String, String)]) -> Result<()> {
+/// If some are missing, with their names.
+pub fn restore_settings(record: &mut TestRecord, given: &[(String, String)]) -> Result<()> {
     let removed = |value: &str| record.system_file.is_some() && value.contains(REDACTED);
     let names = record.settings.iter().filter(|(_, value)| removed(value));
     let names: Vec<String> = names.map(|(name, _)| name.clone()).collect();
@@ -122,6 +118,15 @@ pub fn restore(record: &mut TestRecord, given: &[(String, String)]) -> Result<()
             "credentials are not stored with a run; add:{missing}"
         )));
     }
+    Ok(())
+}
+
+/// Puts the credentials back into a stored record: settings from `given`, and the rest from the system file.
+///
+/// # Errors
+/// If something is missing, with what to supply.
+pub fn restore(record: &mut TestRecord, given: &[(String, String)]) -> Result<()> {
+    restore_settings(record, given)?;
     let Some(stored) = record
         .system_file
         .as_ref()

@@ -2,6 +2,7 @@
 
 mod basics;
 mod containers;
+mod credentials;
 mod files;
 mod kinds;
 mod known;
@@ -21,6 +22,7 @@ mod verdicts;
 tests! {
     ..basics::tests();
     ..containers::tests();
+    ..credentials::tests();
     ..files::tests();
     ..known::tests();
     ..library::tests();

@@ -189,7 +189,10 @@ fn cookies(sandbox: &Sandbox) {
     sandbox.expect(TEST, 0, &[]);
     let log = sandbox.read("runs/latest/nodes/n1.log");
     assert!(
-        log.contains("'lang': 'en'") && !log.contains("secret-") && !log.contains("guest"),
+        log.contains("'lang': '")
+            && !log.contains("'en'")
+            && !log.contains("secret-")
+            && !log.contains("guest"),
         "{log}"
     );
     sandbox.write("shop.toml", format!("{file}headers.Cookie = 'own=1'"));

@@ -22,7 +22,7 @@ use super::meaning::{
 };
 use super::message::{Details, Mistake, NO_LEADER, PRECONDITION, RawExchange, Request, Response};
 use super::preview::sends_bare_value;
-use crate::protocol::secrets::Secrets;
+use crate::protocol::secrets::{Secrets, Source};
 use crate::protocol::text::recognize;
 use crate::protocol::{
     Connection, Destination, Exchange, Reply, StatusKind, StreamEnd, abbreviate, grpc, http, zookeeper,
@@ -72,7 +72,6 @@ struct Transcript {
     is_preparation: bool,
     /// The outlines of the responses to the earlier steps.
     steps: Vec<Json>,
-    secrets: Vec<String>,
     /// Whether the client's session may have ended, and whether a result then rested on "not found".
     may_be_logged_out: bool,
     may_be_hidden: bool,
@@ -198,14 +197,10 @@ impl TemplateClient<'_> {
     ) -> Response {
         let mistake = log.mistake(&request.f, &outcome);
         let Transcript {
-            raws,
-            mut details,
-            secrets,
-            ..
+            raws, mut details, ..
         } = log;
-        if mistake.is_some() || !secrets.is_empty() {
-            let details = details.get_or_insert_default();
-            (details.mistake, details.secrets) = (mistake, secrets);
+        if mistake.is_some() {
+            details.get_or_insert_default().mistake = mistake;
         }
         let failed = raws.last().filter(|_| !matches!(outcome, Outcome::Ok(_)));
         let contact = failed.map(|raw| raw.got.contact(contact));
@@ -420,8 +415,9 @@ impl TemplateClient<'_> {
         };
         let mut to = Cow::Borrowed(self.to);
         for (name, value) in &action.headers {
-            to.to_mut()
-                .set_header(name, value.template.fill(&context).map_err(explain)?.trim());
+            let rendered = value.template.fill(&context).map_err(explain)?;
+            self.secrets.note_header(name, &value.template, &rendered);
+            to.to_mut().set_header(name, rendered.trim());
         }
         let mut text = action.text.template.fill(&context).map_err(explain)?;
         if !action.form.is_empty() {
@@ -524,17 +520,14 @@ impl TemplateClient<'_> {
             return rules.interpret(exchange).outcome;
         };
         // A login may return more tokens than it keeps, and an error quotes them.
-        let tokens = (request.f == LOGIN).then(|| credentials_in(&reply.json));
-        let values = reply
-            .cookies
-            .values()
-            .map(String::as_str)
-            .chain(tokens.into_iter().flatten());
-        log.secrets.extend(
-            values
-                .filter(|value| self.secrets.add_session(value))
-                .map(str::to_owned),
-        );
+        if request.f == LOGIN {
+            for token in credentials_in(&reply.json)
+                .into_iter()
+                .filter(|token| token.len() >= 8)
+            {
+                self.secrets.receive(Source::Session, LOGIN, token);
+            }
+        }
         // The steps of a table have responses of many forms, which say nothing about each other.
         if self.system_file.is_table(&request.f) {
             log.details = Some(Details {
@@ -550,6 +543,7 @@ impl TemplateClient<'_> {
             Some(messages) => interpret_stream(&rules, &request.f, messages),
             None => rules.interpret(exchange),
         };
+        self.hide_kept(&request.f, action, reply, &decision.outcome);
         let is_evidence = match &decision.outcome {
             Outcome::Failed(why) => why == PRECONDITION,
             outcome => matches!(outcome, Outcome::Ok(_)) && role == Role::Last,

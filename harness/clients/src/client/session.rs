@@ -107,10 +107,7 @@ impl Session {
         if response.fail.as_deref() == Some(MAYBE_HIDDEN) {
             self.login.jar.end_session();
             self.logins.save(owner, &self.login);
-            let mut again = self.carry_out(client, &rest(), connection);
-            let secrets = response.details.into_iter().flat_map(|details| details.secrets);
-            again.details.get_or_insert_default().secrets.extend(secrets);
-            return again;
+            return self.carry_out(client, &rest(), connection);
         }
         self.learn_from(client, &mut response, login);
         self.logins.save(owner, &self.login);
@@ -135,7 +132,6 @@ impl Session {
         }
         if let Some(login) = login {
             details.login = details.login.take().or(login.login);
-            details.secrets.extend(login.secrets);
         }
     }
 

@@ -1,12 +1,13 @@
 //! Sends requests that keep values for the next ones: the `steps` of an operation, `create` and `login`.
 
 use perjury_runtime::Instant;
-use perjury_system_file::{LOGIN, RequestTemplate};
+use perjury_system_file::{CREATE, LOGIN, RequestTemplate};
 
 use super::{Role, TemplateClient, Transcript, covers_earlier_requests};
-use crate::meaning::{MAX_QUOTED_CHARS, Outcome};
+use crate::meaning::{MAX_QUOTED_CHARS, Outcome, answer_context};
 use crate::message::{RawExchange, Request};
-use crate::protocol::{Connection, Exchange, json};
+use crate::protocol::secrets::Source;
+use crate::protocol::{Connection, Exchange, Reply};
 
 impl TemplateClient<'_> {
     /// Creates an object or a session. The result is a table of the values that were kept.
@@ -70,13 +71,33 @@ impl TemplateClient<'_> {
                 return Err(Outcome::Unreadable(why));
             }
             request.object[name] = values[name].clone();
-            if request.f == LOGIN {
-                log.secrets.extend(
-                    Some(json::text_of(&values[name])).filter(|value| self.secrets.add_session(value)),
-                );
-            }
         }
         Ok(())
+    }
+
+    /// Notes the credentials among the values that a step keeps, before anything quotes its response.
+    pub(super) fn hide_kept(&self, f: &str, step: &RequestTemplate, reply: &Reply, outcome: &Outcome) {
+        let source = match f {
+            LOGIN => Source::Session,
+            CREATE => Source::Object,
+            _ => Source::Step,
+        };
+        for name in step
+            .keeps
+            .iter()
+            .filter(|name| self.secrets.hides_kept(source, name))
+        {
+            match (outcome, &step.meaning) {
+                (Outcome::Ok(values), _) => self.secrets.receive_kept(source, name, &values[name]),
+                // A wrong `ok` rejects a response that has them.
+                (_, Some(keep)) if reply.error.is_none() => {
+                    let values = keep.evaluate(&answer_context(reply)).unwrap_or_default();
+                    let values = serde_json::to_value(&values).unwrap_or_default();
+                    self.secrets.receive_kept(source, name, &values[name]);
+                }
+                _ => {}
+            }
+        }
     }
 }
 

@@ -376,7 +376,7 @@ impl Outliner<'_> {
                         && name.len() <= MAX_CHARS;
                     outline.insert(
                         if is_name {
-                            self.secrets.redact(name)
+                            self.secrets.redact_form(name, MASK)
                         } else {
                             MASK.to_owned()
                         },
@@ -403,7 +403,10 @@ impl Outliner<'_> {
                 let text = self.mask(text);
                 self.keep(text.into(), path)
             }
-            other => self.keep(other.clone(), path),
+            other => match self.keep(other.clone(), path) {
+                number if self.secrets.is_from_file(&number.to_string()) => REDACTED.into(),
+                kept => kept,
+            },
         }
     }
 
@@ -416,7 +419,7 @@ impl Outliner<'_> {
         static BREAKS: LazyLock<Regex> =
             LazyLock::new(|| Regex::new(r"\s{2,}|[^\S ]").expect("a valid pattern"));
         let end = (0..=MAX_REDACTED_BYTES.min(text.len())).rfind(|end| text.is_char_boundary(*end));
-        let mut text = self.secrets.redact(&text[..end.unwrap_or(0)]);
+        let mut text = self.secrets.redact_form(&text[..end.unwrap_or(0)], MASK);
         if is_code(&text) && text.len() <= MAX_CODE_CHARS {
             return text;
         }

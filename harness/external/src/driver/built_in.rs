@@ -91,7 +91,7 @@ pub fn serve(
     let mut config = hello
         .system_file
         .ok_or("the built-in driver needs a system file; only perjury itself can start it")?;
-    let mut shared = Arc::new(prepare(&config, transport)?);
+    let mut shared = Arc::new(prepare(&config, transport, None)?);
     write_message(
         &write,
         &Welcome {
@@ -118,7 +118,11 @@ pub fn serve(
         if request.setup.len() >= config.layout.from_setup.len() && request.setup != config.layout.from_setup
         {
             config.layout.from_setup.clone_from(&request.setup);
-            shared = Arc::new(prepare(&config, transport)?);
+            shared = Arc::new(prepare(
+                &config,
+                transport,
+                Some(shared.settings.secrets.clone()),
+            )?);
         }
         let client = clients.entry(request.client).or_insert_with(|| {
             let (orders, inbox) = mpsc::channel();
@@ -133,7 +137,12 @@ pub fn serve(
     Ok(())
 }
 
-fn prepare(config: &DriverConfig, transport: Transport) -> Result<DriverState, String> {
+/// Open connections keep adding to the `earlier` credentials.
+fn prepare(
+    config: &DriverConfig,
+    transport: Transport,
+    earlier: Option<Secrets>,
+) -> Result<DriverState, String> {
     let system_file = SystemFile::parse_cluster(&config.file, &config.folder, &config.text, &config.settings)
         .map_err(|problems| problems.to_string())?;
     let clients = &system_file.clients;
@@ -143,7 +152,7 @@ fn prepare(config: &DriverConfig, transport: Transport) -> Result<DriverState, S
             .as_ref()
             .map(|file| config.folder.join(file).display().to_string()),
         insecure: clients.insecure,
-        secrets: Secrets::of(&system_file, config.layout.password.as_deref()),
+        secrets: earlier.unwrap_or_else(|| Secrets::of(&system_file, config.layout.password.as_deref())),
         services: protocol::grpc::Services::load(&system_file)?,
         framing: clients.protocol.framing.clone(),
         consent: Consent::of(&system_file),
@@ -286,7 +295,12 @@ fn serve_client(
             }),
         };
         response.id = request.id;
-        write_message(write, &response);
+        shared.settings.secrets.report(|new| {
+            if !new.is_empty() {
+                response.details.get_or_insert_default().secrets = new;
+            }
+            write_message(write, &response);
+        });
     }
 }
 

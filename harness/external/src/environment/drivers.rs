@@ -84,7 +84,7 @@ impl Drivers {
                     DriverOutput::Answer(mut response) => {
                         forms.record(&mut response);
                         for secret in response.details.iter().flat_map(|details| &details.secrets) {
-                            secrets.add_session(secret);
+                            secrets.add_reported(secret);
                         }
                         LoopEvent::Answered(responses::screen(response, &secrets, &kills))
                     }

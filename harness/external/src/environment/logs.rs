@@ -1,5 +1,6 @@
 //! The log files of nodes and drivers, without the run's credentials.
 
+use std::cell::Cell;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::OwnedFd;
@@ -30,6 +31,8 @@ pub(super) struct Log {
     path: PathBuf,
     secrets: Arc<Secrets>,
     filter: Option<JoinHandle<()>>,
+    /// Its length and the number of received credentials when they were last removed from it.
+    redacted_at: Cell<(u64, usize)>,
 }
 
 impl Log {
@@ -38,6 +41,7 @@ impl Log {
             path: folder.join(format!("{name}.log")),
             secrets: Arc::clone(secrets),
             filter: None,
+            redacted_at: Cell::default(),
         }
     }
 
@@ -88,11 +92,13 @@ impl Log {
         &self.path
     }
 
-    /// Removes the cookies that a program logged before they were known. It must have ended.
-    pub fn redact_sessions(&self) {
-        if self.secrets.has_sessions() {
+    /// Removes the credentials that a program logged before they were known. It must have ended.
+    pub fn redact_received(&self) {
+        self.drain();
+        let now = (self.length(), self.secrets.count_received());
+        if now.1 > 0 && self.redacted_at.replace(now) != now {
             // There may be no log.
-            let _ = overwrite_credentials(self.complete_path(), &self.secrets);
+            let _ = overwrite_credentials(&self.path, &self.secrets);
         }
     }
 
@@ -113,7 +119,7 @@ impl Log {
     pub fn tail(&self, bytes: u64, from: u64) -> (u64, Vec<u8>) {
         use std::io::{Seek, SeekFrom};
 
-        self.drain();
+        self.redact_received();
         let read = || -> io::Result<(u64, Vec<u8>)> {
             let mut file = File::open(&self.path)?;
             let length = file.metadata()?.len();
@@ -170,25 +176,42 @@ fn redact_lines(mut output: impl BufRead, secrets: &Secrets, write: &mut dyn FnM
 
 /// Reports show a line without its colour codes, so it loses them here if they hide a credential.
 fn redact(line: &[u8], secrets: &Secrets) -> String {
-    let text = secrets.redact(&String::from_utf8_lossy(line));
-    match without_escapes(&text) {
-        plain if plain.len() < text.len() && secrets.occur_in(&plain) => secrets.redact(&plain),
+    let line = String::from_utf8_lossy(line);
+    let text = secrets.redact(&line);
+    let text = match without_escapes(&text) {
+        plain if plain.len() < text.len() && !secrets.spans_in(&plain).is_empty() => secrets.redact(&plain),
         _ => text,
-    }
+    };
+    secrets.note_redacted_line(&line, &text);
+    text
 }
 
 /// Replaces the credentials in a log with asterisks, which keeps the recorded offsets valid.
 fn overwrite_credentials(path: &Path, secrets: &Secrets) -> io::Result<()> {
-    let file = OpenOptions::new().write(true).open(path)?;
-    for (span, _) in secrets.occurrences(&std::fs::read_to_string(path)?) {
-        file.write_all_at(&vec![b'*'; span.len()], span.start as u64)?;
+    let (file, mut offset) = (OpenOptions::new().read(true).write(true).open(path)?, 0);
+    // A process that the program left behind may still be writing.
+    for line in BufReader::new((&file).take(file.metadata()?.len())).split(b'\n') {
+        let line = line?;
+        let chunks = line.utf8_chunks();
+        let text = String::from_iter(
+            chunks.map(|chunk| chunk.valid().to_owned() + &"?".repeat(chunk.invalid().len())),
+        );
+        let mut masked = line.clone();
+        for span in secrets.spans_in(&text) {
+            masked[span].fill(b'*');
+        }
+        if masked != line {
+            secrets.note_redacted_line(&String::from_utf8_lossy(&line), &String::from_utf8_lossy(&masked));
+            file.write_all_at(&masked, offset)?;
+        }
+        offset += line.len() as u64 + 1;
     }
     Ok(())
 }
 
 impl Drop for Log {
     fn drop(&mut self) {
-        self.drain();
+        self.redact_received();
     }
 }
 

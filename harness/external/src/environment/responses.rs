@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use perjury_clients::meaning::is_compacted;
 use perjury_clients::message::{CONNECTION_REFUSED, NO_LEADER, PRECONDITION, Response};
 use perjury_clients::protocol::secrets::Secrets;
 use perjury_runtime::{Instant, wall_clock};
@@ -131,7 +132,7 @@ pub(super) fn screen(response: Response, secrets: &Secrets, kills: &Kills) -> Re
     let mut response = discard_if_truncated(response, kills);
     for error in [&mut response.fail, &mut response.info].into_iter().flatten() {
         // The protocol's own errors classify a response, even if a password happens to be one of their words.
-        if ![PRECONDITION, CONNECTION_REFUSED, NO_LEADER].contains(&error.as_str()) {
+        if ![PRECONDITION, CONNECTION_REFUSED, NO_LEADER].contains(&error.as_str()) && !is_compacted(error) {
             *error = secrets.redact(error);
         }
     }

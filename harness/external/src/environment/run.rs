@@ -43,6 +43,8 @@ pub struct Inspection {
 impl ExternalCluster {
     /// Runs a test to its end: passes inputs to `step`, performs its actions, and reports notices to `listener`.
     pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Self {
+        self.calls.results.shares_history =
+            self.programs.instrumentation.recording.is_some() || self.resumption.is_some();
         if self.programs.instrumentation.recording.is_some() {
             let disks = self.layout.disks(&self.system_file);
             self.outside_watch = Some(Watch::begin(
@@ -139,7 +141,7 @@ impl ExternalCluster {
         self.programs.kill_all();
         self.programs
             .iter()
-            .for_each(|program| program.log.redact_sessions());
+            .for_each(|program| program.log.redact_received());
         let unseen = Vec::from_iter(indexes.filter_map(|index| self.record_unseen_exit(index)));
         let crashes = std::mem::take(&mut self.exits.crashes);
         (

@@ -42,6 +42,7 @@ pub(super) struct SetupTime {
     /// Until when an attempt that seemed to fail may still take effect.
     unsettled_until: Option<Instant>,
     mistakes: Mistakes,
+    has_cookies: bool,
 }
 
 impl SetupTime {
@@ -51,6 +52,7 @@ impl SetupTime {
             spare,
             unsettled_until: None,
             mistakes: Mistakes::default(),
+            has_cookies: false,
         }
     }
 }
@@ -118,6 +120,14 @@ impl ExternalCluster {
         self.react(reaction).map_err(StartError::new)?;
         if let Err(why) = outcome.into_result() {
             return Ok(Err(why));
+        }
+        let clients = &self.system_file.clients;
+        let is_unused = clients.login.is_empty() && clients.from_setup.is_empty() && !clients.has_driver();
+        let has_cookies = response.reply().is_some_and(|reply| !reply.cookies.is_empty());
+        if is_unused && has_cookies && !std::mem::replace(&mut time.has_cookies, true) {
+            self.progress.note(format_args!(
+                "clients do not get the cookies of `setup`; if they need them, move the request to `login`"
+            ));
         }
         self.take_setup_values(&response, false);
         if let Some(wait) = time
@@ -261,16 +271,6 @@ impl ExternalCluster {
         let Some(reply) = response.reply() else {
             return false;
         };
-        let clients = &self.system_file.clients;
-        let is_unused = clients.login.is_empty() && clients.from_setup.is_empty() && !clients.has_driver();
-        if is_unused && !reply.cookies.is_empty() && !self.secrets.has_sessions() {
-            self.progress.note(format_args!(
-                "clients do not get the cookies of `setup`; if they need them, move the request to `login`"
-            ));
-        }
-        for value in reply.cookies.values() {
-            self.secrets.add_session(value);
-        }
         let (mut has_found, known) = (false, self.layout.from_setup.clone());
         for (index, value) in self.system_file.clients.from_setup.iter().enumerate() {
             // An expression may fail on the response to another line.

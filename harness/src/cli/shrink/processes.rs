@@ -189,7 +189,7 @@ fn open_system_file(evidence: &Evidence, args: &ShrinkArgs) -> Result<Option<Sys
     if test.system_file.as_ref().is_none_or(|file| file.embedded) {
         return Ok(None);
     }
-    credentials::restore(&mut test, &args.settings)?;
+    credentials::restore_settings(&mut test, &args.settings)?;
     test.settings.extend(args.settings.iter().cloned());
     let system_file = systems::open(&test.system, &test.settings, true).map_err(|error| {
         CommandError::Usage(format!(
@@ -198,7 +198,7 @@ fn open_system_file(evidence: &Evidence, args: &ShrinkArgs) -> Result<Option<Sys
     })?;
     if test
         .system_file
-        .is_some_and(|stored| stored.text != system_file.text)
+        .is_some_and(|stored| !credentials::is_redacted_form(&stored.text, &system_file.text))
     {
         say!(
             "warning: {} has changed since the run; shrinking uses the current file",

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use cookie_store::{CookieStore, RawCookie};
+use cookie_store::{CookieError, CookieStore, RawCookie, StoreAction};
 use reqwest::Url;
 
 use super::redirect::address;
 use crate::protocol::Settings;
+use crate::protocol::secrets::Source;
 
 /// The host of all nodes. Browsers also send secure cookies to it without TLS.
 const CLUSTER: &str = "http://localhost";
@@ -124,8 +125,17 @@ impl Jar {
         }
         let mut state = self.state();
         // Browsers ignore a cookie that is malformed or for another site.
-        let _ = state.store.parse(&header, &url);
+        let stored = state.store.parse(&header, &url);
         state.updates += 1;
+        let is_removal = matches!(
+            stored,
+            Ok(StoreAction::ExpiredExisting) | Err(CookieError::Expired)
+        );
+        if let Some(cookie) = RawCookie::parse(&*header).ok().filter(|_| !is_removal) {
+            settings
+                .secrets
+                .receive(Source::Session, cookie.name(), cookie.value());
+        }
     }
 
     pub(crate) fn updates(&self) -> u64 {

@@ -312,7 +312,7 @@ impl Http {
             (headers, trusted) = redirect::authorize(&mut next, &first, to, &self.settings);
             let secrets = &self.settings.secrets;
             // A server may pass on a value of its own session, as with the `state` of OAuth.
-            if !trusted && (secrets.occur_in(body) || secrets.without_sessions().occur_in(next.as_str())) {
+            if !trusted && (secrets.occur_in(body) || secrets.recognizes(next.as_str())) {
                 let origin = redirect::address(&next);
                 return Exchange::Unknown(format!(
                     "redirected to {origin}, which may not see the request's credentials"

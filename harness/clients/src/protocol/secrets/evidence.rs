@@ -1,19 +1,62 @@
 //! Removes credentials from what checks read, in ways that leave their verdicts unchanged.
 
+use std::collections::{HashMap, HashSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+
 use perjury_core::Value;
 use perjury_runner::Answer;
+use perjury_system_file::{LogPattern, SystemFile};
 use perjury_workloads::Call;
+use regex::{Captures, Regex};
 
-use super::{REDACTED, Secrets};
+use super::{LONG, REDACTED, Secrets, Source, is_plain, replace_each};
+use crate::protocol::without_colours;
 
-impl Secrets {
-    /// Replaces each credential in a successful operation's result by its own placeholder, such as `<REDACTED-2>`. Equal
-    /// results stay equal, and different ones different. Numbers, and strings that the request also has, are kept.
-    pub fn mask_answer(&self, call: &Call, mut answer: Answer) -> Answer {
-        if let Answer::Ok { value, .. } = &mut answer
-            && !self.is_empty()
-        {
-            *value = map_strings(value, &|text| {
+/// A shorter word may be a state, such as `approved`, which forms have to tell apart.
+const MIN_PLAIN_TOKEN_BYTES: usize = 16;
+
+fn hash_of(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
+}
+
+/// Replaces each credential in results by its own placeholder, such as `<REDACTED-2>`. Equal results stay equal, and different ones
+/// different. Numbers, and strings that the workload has sent, are kept.
+#[derive(Debug)]
+pub struct ResultMask {
+    secrets: Arc<Secrets>,
+    /// How many credentials were known when each string first occurred, by its hash. A cookie may become known between two equal results.
+    known_at: HashMap<u64, usize>,
+    /// Whether another cluster adds to the same history. It does not know the credentials that this one has received.
+    pub shares_history: bool,
+}
+
+impl ResultMask {
+    /// One for a new history.
+    pub fn new(secrets: &Arc<Secrets>) -> Self {
+        ResultMask {
+            secrets: Arc::clone(secrets),
+            known_at: HashMap::new(),
+            shares_history: false,
+        }
+    }
+
+    /// A call as it is sent. Its argument may be an earlier result.
+    pub fn unmask_call(&mut self, call: &Call) -> Call {
+        let value = map_strings(&call.value, &mut |text| {
+            self.known_at.entry(hash_of(text)).or_insert(0);
+            text.to_owned()
+        });
+        Call {
+            value: self.secrets.unmask(&value),
+            ..call.clone()
+        }
+    }
+
+    /// An answer as the history has it.
+    pub fn mask_answer(&mut self, call: &Call, mut answer: Answer) -> Answer {
+        if let Answer::Ok { value, .. } = &mut answer {
+            *value = map_strings(value, &mut |text| {
                 // Short numbers are the values of workloads, which some systems return as strings.
                 let is_number = text.len() < 8 && text.parse::<i64>().is_ok();
                 match is_number || *text == *call.key || contains(&call.value, text) {
@@ -25,37 +68,31 @@ impl Secrets {
         answer
     }
 
-    /// The result as the system returned it, for a user's checker. The generated password stays masked unless it is known.
-    pub fn unmask(&self, value: &Value) -> Value {
-        map_strings(value, &|text| {
-            let secrets = self.all().enumerate().filter(|_| text.contains(REDACTED));
-            secrets.fold(text.to_owned(), |text, (index, secret)| {
-                text.replace(&placeholder(index), secret)
-            })
-        })
-    }
-
-    /// Whether a pattern matched a line of a log before the line was redacted. `source` is the pattern's text: a password such
-    /// as `postgres` may also be a word that it looks for.
-    pub fn matched_unredacted(&self, line: &str, source: &str, is_match: impl Fn(&str) -> bool) -> bool {
-        let is_sought = |secret: &&String| source.to_lowercase().contains(&secret.to_lowercase());
-        is_match(line)
-            || line.contains(REDACTED)
-                && self
-                    .all()
-                    .filter(is_sought)
-                    .any(|secret| is_match(&line.replace(REDACTED, secret)))
-    }
-
-    fn mask(&self, text: &str) -> String {
+    fn mask(&mut self, text: &str) -> String {
+        let secrets = &self.secrets;
+        let known = match self.shares_history {
+            _ if text.parse::<i64>().is_ok() => 0,
+            true => *self
+                .known_at
+                .entry(hash_of(text))
+                .or_insert(secrets.count_in_file),
+            false => *self
+                .known_at
+                .entry(hash_of(text))
+                .or_insert(secrets.values.count()),
+        };
+        let recognized = secrets.occurrences(text).into_iter();
+        let mut spans = Vec::from_iter(recognized.map(|(span, index)| (span, format!("{}", index + 1))));
+        // A model may order or compute with what a step keeps, such as a time.
+        let found = secrets.values.find(text).into_iter();
+        let found = found.filter(|one| one.is_certain && one.number < known && one.source != Source::Step);
+        spans.extend(found.map(|one| (one.span, format!("v{}", one.number))));
+        spans.sort_by_key(|(span, _)| (span.start, usize::MAX - span.end));
         let (mut masked, mut done) = (String::new(), 0);
         // An overlapping credential is skipped, so that the text can be restored.
-        // A cookie may become known between two equal results.
-        let count = self.of_run().count();
-        for (span, index) in self.occurrences(text) {
-            if span.start >= done && index < count {
-                masked += &text[done..span.start];
-                masked += &placeholder(index);
+        for (span, name) in spans {
+            if span.start >= done {
+                masked += &format!("{}<{REDACTED}-{name}>", &text[done..span.start]);
                 done = span.end;
             }
         }
@@ -63,11 +100,105 @@ impl Secrets {
     }
 }
 
-fn placeholder(index: usize) -> String {
-    format!("<{REDACTED}-{}>", index + 1)
+/// The patterns of `fail_on_log`, which apply to lines as they were logged.
+#[derive(Debug, Default)]
+pub(super) struct LogPatterns {
+    patterns: Vec<LogPattern>,
+    /// The hashes of the patterns and redacted lines for which redaction has reversed the result.
+    reversed: Mutex<HashSet<u64>>,
 }
 
-fn map_strings(value: &Value, map: &dyn Fn(&str) -> String) -> Value {
+impl LogPatterns {
+    pub fn new(system_file: &SystemFile) -> Self {
+        let patterns = system_file
+            .groups
+            .iter()
+            .flat_map(|group| group.fail_on_log.clone());
+        LogPatterns {
+            patterns: patterns.collect(),
+            reversed: Mutex::default(),
+        }
+    }
+
+    fn reversed(&self) -> MutexGuard<'_, HashSet<u64>> {
+        self.reversed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Secrets {
+    /// The result as the system returned it. Credentials that only another process knows stay masked.
+    pub fn unmask(&self, value: &Value) -> Value {
+        static PLACEHOLDER: LazyLock<Regex> =
+            LazyLock::new(|| Regex::new(&format!("<{REDACTED}-(v?)([0-9]+)>")).expect("a valid pattern"));
+        let original = |parts: &Captures<'_>| {
+            let number: usize = parts[2].parse().ok()?;
+            match parts[1].is_empty() {
+                true => self.recognized().nth(number.checked_sub(1)?).cloned(),
+                false => self.values.get(number).map(|value| value.to_string()),
+            }
+        };
+        let restore = |parts: &Captures<'_>| original(parts).unwrap_or_else(|| parts[0].to_owned());
+        map_strings(value, &mut |text| match text.contains(REDACTED) {
+            true => PLACEHOLDER.replace_all(text, &restore).into_owned(),
+            false => text.to_owned(),
+        })
+    }
+
+    /// Notes that a line of a log was redacted, for [`Self::matched_unredacted`].
+    pub fn note_redacted_line(&self, before: &str, after: &str) {
+        for pattern in self.log_patterns.patterns.iter().filter(|_| before != after) {
+            let [before, after] = [before, after].map(|line| without_colours(line.trim_end()));
+            if self.matched_unredacted(pattern, &before) != pattern.regex.is_match(&after) {
+                self.log_patterns
+                    .reversed()
+                    .insert(hash_of((&pattern.source, &*after)));
+            }
+        }
+    }
+
+    /// Whether a pattern matched a line of a log before the line was redacted.
+    pub fn matched_unredacted(&self, pattern: &LogPattern, line: &str) -> bool {
+        let reversed = self.log_patterns.reversed();
+        pattern.regex.is_match(line)
+            != (!reversed.is_empty() && reversed.contains(&hash_of((&pattern.source, line))))
+    }
+
+    /// A string for the form of a response, which has `mask` for any word with a digit. Forms that differed stay different.
+    pub(crate) fn redact_form(&self, text: &str, mask: &str) -> String {
+        let recognized = self.recognized_spans(text).into_iter();
+        let mut spans = Vec::from_iter(recognized.map(|span| (span, REDACTED.to_owned())));
+        for found in self.values.find(text) {
+            let value = &text[found.span.clone()];
+            let replacement = match found.source {
+                Source::Session if value.len() >= LONG => REDACTED.to_owned(),
+                Source::File if value.contains(char::is_numeric) => mask.to_owned(),
+                Source::File => {
+                    let letters = found.number.to_string().into_bytes().into_iter();
+                    format!(
+                        "{REDACTED}_{}",
+                        String::from_iter(letters.map(|digit| char::from(digit - b'0' + b'A')))
+                    )
+                }
+                _ if found.is_certain && (!is_plain(value) || value.len() >= MIN_PLAIN_TOKEN_BYTES) => {
+                    mask.to_owned()
+                }
+                _ => continue,
+            };
+            spans.push((found.span, replacement));
+        }
+        replace_each(text, spans)
+    }
+
+    /// Whether a string has a credential of the file or its settings by position.
+    pub(crate) fn is_from_file(&self, text: &str) -> bool {
+        self.values
+            .find(text)
+            .iter()
+            .any(|found| found.source == Source::File)
+    }
+}
+
+fn map_strings(value: &Value, map: &mut dyn FnMut(&str) -> String) -> Value {
     match value {
         Value::Text(text) => Value::Text(map(text).into()),
         Value::List(values) => Value::List(values.iter().map(|value| map_strings(value, map)).collect()),
@@ -110,7 +241,7 @@ mod tests {
             term: 0,
             quorum: None,
         };
-        match secrets().mask_answer(&call, answer) {
+        match ResultMask::new(&secrets().into()).mask_answer(&call, answer) {
             Answer::Ok { value, .. } => value,
             _ => Value::Nil,
         }
@@ -128,14 +259,5 @@ mod tests {
     fn a_workloads_data_is_kept_even_if_it_equals_a_credential() {
         let result: Value = vec![Value::from("append"), "1234".into(), Value::Int(1234)].into();
         assert_eq!(masked(&result), result);
-    }
-
-    #[test]
-    fn a_log_pattern_matches_a_word_that_is_also_a_password() {
-        let matches = |line: &str, pattern: &str| {
-            secrets().matched_unredacted(&secrets().redact(line), pattern, |line| line.contains(pattern))
-        };
-        assert!(matches("postgres: PANIC", "postgres: PANIC"));
-        assert!(!matches("postgres: ready", "postgres: PANIC"));
     }
 }

@@ -1,9 +1,17 @@
 //! Finds the credentials of a system file and its settings, and removes them from what is printed or stored.
+//!
+//! Most are known by their position, such as a field of `login`. Those include ordinary values, so only what is shown depends on them.
+//! Others are recognized by their name or syntax, anywhere in the file. Those are also kept from other servers.
 
 mod evidence;
+mod file_strings;
 mod literals;
+mod positions;
+mod received;
+mod values;
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
@@ -12,6 +20,13 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 
 use perjury_system_file::syntax::URL_ESCAPES;
 use perjury_system_file::{LocatedTemplate, SystemFile, Template};
+
+use evidence::LogPatterns;
+pub use evidence::ResultMask;
+use positions::Positions;
+use received::Received;
+pub use values::{Credential, Source};
+use values::{LONG, Values};
 
 /// What replaces a credential.
 pub const REDACTED: &str = "REDACTED";
@@ -65,20 +80,22 @@ pub fn is_secret_header(name: &str, value: &str) -> bool {
 }
 
 /// The credentials of one run. Those that do not depend on the generated password come first, so their indexes are fixed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Secrets {
+    /// The spellings of those that are recognized by their name or syntax.
     known: Vec<String>,
     /// The spellings of each value of `from_setup`, once a response has given it.
     from_setup: Vec<OnceLock<Learned>>,
-    /// Cookies, and the values that `login` keeps. Copies share them, since each connection has one.
-    sessions: Arc<OnceLock<Learned>>,
+    /// Those that are known by their position. Copies share them, since each connection has one.
+    values: Arc<Values>,
+    /// How many of those come from the file and its settings.
+    count_in_file: usize,
+    /// Where the file's text has them, and the names of the settings.
+    spans: Vec<Range<usize>>,
+    settings: BTreeSet<String>,
+    received: Arc<Received>,
+    log_patterns: Arc<LogPatterns>,
 }
-
-/// Some services replace a cookie in every response, and each value slows down the redaction of every line.
-const MAX_SESSION_VALUES: usize = 200;
-
-/// A shorter value is a setting, such as a language.
-const MIN_SESSION_BYTES: usize = 8;
 
 /// The spellings of a value, and of those that have replaced it. Other threads read them while more are added.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -143,7 +160,27 @@ impl Secrets {
             secrets.add(password);
             secrets.add_rendered(system_file, generated);
         }
+        secrets.add_positions(system_file, generated);
+        secrets.received = Arc::new(Received::new(system_file));
+        secrets.log_patterns = Arc::new(LogPatterns::new(system_file));
         secrets
+    }
+
+    fn add_positions(&mut self, system_file: &SystemFile, generated: Option<&str>) {
+        let found = Positions::of(system_file);
+        let models = system_file.models.first().map(|model| model.text.clone());
+        let values = Values::new(found.vocabulary, models.unwrap_or_default());
+        for (label, value) in &found.values {
+            values.add(Source::File, label, value);
+        }
+        for password in [None, generated] {
+            let context = context_of(system_file, password);
+            for (label, tag) in &found.tags {
+                values.add(Source::File, label, &tag.fill(&context).unwrap_or_default());
+            }
+        }
+        (self.count_in_file, self.spans, self.settings) = (values.count(), found.spans, found.settings);
+        self.values = Arc::new(values);
     }
 
     /// Adds a value of the entry of `from_setup` with this index.
@@ -165,59 +202,14 @@ impl Secrets {
         self.from_setup.iter().flat_map(spellings_in)
     }
 
-    /// Adds a value of a client's session, and returns whether it was added.
-    pub fn add_session(&self, value: &str) -> bool {
-        let (value, mut slot) = (value.trim().trim_matches('"'), &*self.sessions);
-        if value.len() < MIN_SESSION_BYTES || SWITCHES.contains(&&*value.to_ascii_lowercase()) {
-            return false;
-        }
-        for _ in 0..MAX_SESSION_VALUES {
-            let mut is_added = false;
-            let learned = slot.get_or_init(|| {
-                let mut spellings = Secrets::default();
-                spellings.add(value);
-                is_added = true;
-                Learned {
-                    spellings: spellings.known,
-                    next: Box::default(),
-                }
-            });
-            if is_added || learned.spellings.first().is_some_and(|first| first == value) {
-                return is_added;
-            }
-            slot = &learned.next;
-        }
-        false
-    }
-
-    pub(crate) fn without_sessions(&self) -> Self {
-        Secrets {
-            sessions: Arc::default(),
-            ..self.clone()
-        }
-    }
-
-    /// Whether there are such values.
-    pub fn has_sessions(&self) -> bool {
-        self.sessions.get().is_some()
-    }
-
-    /// Those that are known before the first operation, or replace one that was.
-    fn of_run(&self) -> impl Iterator<Item = &String> {
+    /// The recognized ones, and the values of `from_setup`.
+    fn recognized(&self) -> impl Iterator<Item = &String> {
         self.known.iter().chain(self.learned())
-    }
-
-    fn all(&self) -> impl Iterator<Item = &String> {
-        self.of_run().chain(spellings_in(&self.sessions))
     }
 
     /// Adds the credentials of URLs and headers as they are sent. Servers and proxies log the encoded form of `user:password`.
     fn add_rendered(&mut self, system_file: &SystemFile, generated: Option<&str>) {
-        let settings = system_file
-            .settings
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.as_str()));
-        let context = minijinja::Value::from_pairs(settings.chain(generated.map(|word| ("password", word))));
+        let context = context_of(system_file, generated);
         let render = |source: &str| Template::parse(source).ok()?.fill(&context).ok();
         for text in system_file.settings.values().chain([&system_file.text]) {
             for (_, info) in user_infos(text).filter(|(_, info)| info.contains(':')) {
@@ -237,28 +229,7 @@ impl Secrets {
         if secret.is_empty() || secret == REDACTED || SWITCHES.contains(&&*secret.to_ascii_lowercase()) {
             return;
         }
-        let escaped = serde_json::Value::from(secret).to_string();
-        let mut forms = vec![
-            secret.to_owned(),
-            percent_decode(secret),
-            escaped[1..escaped.len() - 1].to_owned(),
-            percent_encoding::utf8_percent_encode(secret, URL_ESCAPES).to_string(),
-            form_urlencoded::byte_serialize(secret.as_bytes()).collect(),
-        ];
-        // It may come from a TOML string with escapes.
-        forms.extend(serde_json::from_str::<String>(&format!("\"{secret}\"")).ok());
-        forms.extend((secret.len() >= 6).then(|| BASE64.encode(secret)));
-        if secret.contains('"') {
-            // Python's `repr` escapes single quotes if a string has both kinds.
-            forms.extend(
-                secret
-                    .contains('\'')
-                    .then(|| secret.replace('\\', "\\\\").replace('\'', "\\'")),
-            );
-        }
-        // Logs are redacted line by line.
-        forms.extend(secret.lines().filter(|line| line.len() >= 16).map(str::to_owned));
-        for form in forms {
+        for form in spellings_of(secret) {
             if !self.known.contains(&form) {
                 self.known.push(form);
             }
@@ -339,19 +310,25 @@ impl Secrets {
         }
     }
 
-    /// Whether there are none, and none will be added.
+    /// Whether the file has none, and `setup` adds none.
     pub fn is_empty(&self) -> bool {
-        self.known.is_empty() && self.from_setup.is_empty()
+        self.known.is_empty() && self.from_setup.is_empty() && self.count_in_file == 0
     }
 
-    /// Whether a string contains a credential.
+    /// Whether a string contains a recognized credential.
+    pub(crate) fn recognizes(&self, text: &str) -> bool {
+        !self.occurrences(text).is_empty()
+    }
+
+    /// Whether a string contains one of those or a session's ID, and not merely a value that may be a credential.
     pub fn occur_in(&self, text: &str) -> bool {
-        self.redact(text) != text
+        let is_session = |found: &values::Found| found.source == Source::Session && found.span.len() >= LONG;
+        self.recognizes(text) || self.values.find(text).iter().any(is_session)
     }
 
     /// The value of a setting with each credential replaced, however short.
-    pub fn redact_value(&self, value: &str) -> String {
-        if self.all().any(|secret| secret == value.trim()) {
+    pub fn redact_setting(&self, name: &str, value: &str) -> String {
+        if self.settings.contains(name) || self.recognized().any(|secret| secret == value.trim()) {
             REDACTED.to_owned()
         } else {
             self.redact(value)
@@ -360,10 +337,25 @@ impl Secrets {
 
     /// A string with each credential replaced.
     pub fn redact(&self, text: &str) -> String {
+        replace_spans(text, self.spans_in(text))
+    }
+
+    /// Where a string has credentials. They may overlap.
+    pub fn spans_in(&self, text: &str) -> Vec<Range<usize>> {
+        let mut spans = self.recognized_spans(text);
+        spans.extend(self.values.find(text).into_iter().map(|found| found.span));
+        spans.extend(
+            text.match_indices('…')
+                .filter_map(|(cut, _)| self.values.find_cut(&text[..cut])),
+        );
+        spans
+    }
+
+    fn recognized_spans(&self, text: &str) -> Vec<Range<usize>> {
         let mut spans: Vec<_> = self.occurrences(text).into_iter().map(|(span, _)| span).collect();
         // An error that was abbreviated can end in the middle of a credential.
         for (cut, _) in text.match_indices('…') {
-            for secret in self.all() {
+            for secret in self.recognized() {
                 let mut prefixes = (4..secret.len()).rev().filter_map(|length| secret.get(..length));
                 spans.extend(
                     prefixes
@@ -372,20 +364,65 @@ impl Secrets {
                 );
             }
         }
+        spans
+    }
+
+    /// The text of the system file without its credentials. A key or a model may have the same word as a credential, and keeps it
+    /// if `is_intact` would otherwise reject the result.
+    pub fn redact_file(&self, text: &str, is_intact: impl Fn(&str) -> bool) -> String {
+        let accepts =
+            |spans: &[Range<usize>]| spans.is_empty() || is_intact(&replace_spans(text, spans.to_vec()));
+        let mut spans = [self.spans.clone(), self.recognized_spans(text)].concat();
+        let is_covered = |span: &Range<usize>| {
+            spans
+                .iter()
+                .any(|one| one.start <= span.start && span.end <= one.end)
+        };
+        let others = self.values.find(text).into_iter().map(|found| found.span);
+        let mut others = Vec::from_iter(others.filter(|span| !is_covered(span)));
+        others.dedup();
+        let all = [&spans[..], &others].concat();
+        if accepts(&all) {
+            return replace_spans(text, all);
+        }
+        if !accepts(&spans) {
+            spans = [self.spans.clone(), self.sparing_spans(text)].concat();
+        }
+        let is_damaged = !accepts(&spans);
+        for span in others {
+            spans.push(span);
+            if !is_damaged && !accepts(&spans) {
+                spans.pop();
+            }
+        }
         replace_spans(text, spans)
     }
 
     /// Like [`Self::redact`], but a credential that is a plain word or number is replaced only where it is used as one. In a
     /// system file, `postgres` may be both the password and the scheme of a URL.
     pub fn redact_sparingly(&self, text: &str) -> String {
+        let certain = self
+            .values
+            .find(text)
+            .into_iter()
+            .filter(|found| found.is_certain);
+        replace_spans(
+            text,
+            certain
+                .map(|found| found.span)
+                .chain(self.sparing_spans(text))
+                .collect(),
+        )
+    }
+
+    fn sparing_spans(&self, text: &str) -> Vec<Range<usize>> {
         let start_of = |literal| literals::offset_in(text, literal);
         let uses: Vec<usize> = literals::find(text)
             .into_iter()
             .chain(url_passwords(text))
             .map(start_of)
             .collect();
-        let spans = self
-            .occurrences(text)
+        self.occurrences(text)
             .into_iter()
             .map(|(span, _)| span)
             .filter(|span| {
@@ -393,14 +430,14 @@ impl Secrets {
                 let is_plain =
                     secret.chars().all(char::is_alphabetic) || secret.chars().all(char::is_numeric);
                 !is_plain || uses.contains(&span.start) || follows_key(&text[..span.start])
-            });
-        replace_spans(text, spans.collect())
+            })
+            .collect()
     }
 
-    /// Where each credential occurs, with its index: from left to right, and the longest first.
-    pub fn occurrences(&self, text: &str) -> Vec<(Range<usize>, usize)> {
+    /// Where each recognized credential occurs, with its index: from left to right, and the longest first.
+    fn occurrences(&self, text: &str) -> Vec<(Range<usize>, usize)> {
         let mut found = Vec::new();
-        for (index, secret) in self.all().enumerate() {
+        for (index, secret) in self.recognized().enumerate() {
             for (at, _) in text.match_indices(secret.as_str()) {
                 let (before, after) = (&text[..at], &text[at + secret.len()..]);
                 let whole_word = (!before.ends_with(char::is_alphanumeric) || before.ends_with(" -p"))
@@ -419,17 +456,73 @@ impl Secrets {
     }
 }
 
-fn replace_spans(text: &str, mut spans: Vec<Range<usize>>) -> String {
-    spans.sort_unstable_by_key(|span| span.start);
+fn context_of(system_file: &SystemFile, generated: Option<&str>) -> minijinja::Value {
+    let settings = system_file
+        .settings
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_str()));
+    minijinja::Value::from_pairs(settings.chain(generated.map(|word| ("password", word))))
+}
+
+/// The ways in which requests and logs write a value, beginning with itself.
+fn spellings_of(secret: &str) -> Vec<String> {
+    let escaped = serde_json::Value::from(secret).to_string();
+    let mut forms = vec![
+        secret.to_owned(),
+        percent_decode(secret),
+        escaped[1..escaped.len() - 1].to_owned(),
+        percent_encoding::utf8_percent_encode(secret, URL_ESCAPES).to_string(),
+        form_urlencoded::byte_serialize(secret.as_bytes()).collect(),
+    ];
+    // It may come from a TOML string with escapes.
+    forms.extend(serde_json::from_str::<String>(&format!("\"{secret}\"")).ok());
+    forms.extend((secret.len() >= 6).then(|| BASE64.encode(secret)));
+    // Python's `repr` escapes single quotes if a string has both kinds.
+    if secret.contains('"') && secret.contains('\'') {
+        forms.push(secret.replace('\\', "\\\\").replace('\'', "\\'"));
+    }
+    // Logs are redacted line by line.
+    forms.extend(secret.lines().filter(|line| line.len() >= 16).map(str::to_owned));
+    let mut seen = BTreeSet::new();
+    forms.retain(|form| seen.insert(form.clone()));
+    forms
+}
+
+fn replace_spans(text: &str, spans: Vec<Range<usize>>) -> String {
+    replace_each(text, spans.into_iter().map(|span| (span, REDACTED)).collect())
+}
+
+/// Of spans that overlap, the first gives the replacement for all.
+fn replace_each(text: &str, mut spans: Vec<(Range<usize>, impl AsRef<str>)>) -> String {
+    spans.sort_by_key(|(span, _)| (span.start, Reverse(span.end)));
     let (mut redacted, mut done) = (String::new(), 0);
-    for span in spans {
+    for (span, replacement) in spans {
         if span.start >= done {
             redacted += &text[done..span.start];
-            redacted += REDACTED;
+            redacted += replacement.as_ref();
         }
         done = done.max(span.end);
     }
     redacted + &text[done..]
+}
+
+/// Whether a string can be a credential at all.
+fn is_value(text: &str) -> bool {
+    text.contains(char::is_alphanumeric)
+        && !text.contains(REDACTED)
+        && !SWITCHES.contains(&&*text.to_ascii_lowercase())
+}
+
+/// Whether a word is written like a keyword or a name: without digits, and in one case after its first letter.
+fn is_plain(word: &str) -> bool {
+    let has = |test: fn(char) -> bool| word.chars().skip(1).any(test);
+    !(word.contains(char::is_numeric) || has(char::is_lowercase) && has(char::is_uppercase))
+}
+
+/// The label of a value that follows this text: `pin` in `{"user_pin": "`.
+fn last_word(text: &str) -> &str {
+    let mut words = text.rsplit(|letter: char| !letter.is_alphanumeric());
+    words.find(|word| !word.is_empty()).unwrap_or_default()
 }
 
 fn is_word(letter: char) -> bool {
@@ -530,7 +623,6 @@ mod tests {
         for kept in [
             "large",
             "\"on\"",
-            "strong",
             "Bearer",
             "shown=1",
             "http://me:",

@@ -59,11 +59,6 @@ impl<'a> LogReader<'a> {
         }
     }
 
-    fn matches(&self, pattern: &LogPattern, line: &str) -> bool {
-        self.secrets
-            .matched_unredacted(line, &pattern.source, |line| pattern.regex.is_match(line))
-    }
-
     fn read(&mut self, patterns: &[LogPattern], output: &Output) -> io::Result<ScannedLog> {
         let mut lines = lines_of(output.log)?;
         // The lines around the current one, which is at the index `current`.
@@ -74,7 +69,10 @@ impl<'a> LogReader<'a> {
             }
             let Some(line) = window.get(current) else { break };
             count += 1;
-            if let Some(pattern) = patterns.iter().find(|pattern| self.matches(pattern, &line.text)) {
+            if let Some(pattern) = patterns
+                .iter()
+                .find(|pattern| self.secrets.matched_unredacted(pattern, &line.text))
+            {
                 self.add(output, pattern, &window, current);
             }
             if current == LINES_BEFORE {
