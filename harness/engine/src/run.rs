@@ -80,7 +80,13 @@ pub fn execute(
         Some(_) => writer.flush(),
         None => writer.write_observations(&ran.finished),
     };
-    let mut decision = Decision::new(environment, &record, &ran.finished, options)?;
+    // Redaction must not change the workload that checks the history.
+    let unredacted = TestRecord {
+        system_file: planned.system_file.clone(),
+        settings: planned.settings.clone(),
+        ..record.clone()
+    };
+    let mut decision = Decision::new(environment, &unredacted, &ran.finished, options)?;
     if events.interrupted_at().is_some() && !ran.finished.interrupted {
         ran.finished.interrupted = true;
         observed = writer.write_observations(&ran.finished);
