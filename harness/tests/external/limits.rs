@@ -189,7 +189,10 @@ fn sigterm_during_a_check_leaves_a_verdict(sandbox: &Sandbox) {
             .stdin(Stdio::from(input)),
     );
     // More than a pipe holds, so the check has begun.
-    history.write_all(&vec![b'\n'; 1 << 20]).expect("a reader");
+    let line = "{\"op\":\"put\",\"value\":1,\"call\":1,\"return\":2}\n";
+    history
+        .write_all(line.repeat(5_000).as_bytes())
+        .expect("a reader");
     expect_verdict_after_sigterm(sandbox, running);
 }
 

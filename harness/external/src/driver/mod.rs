@@ -82,6 +82,7 @@ impl Driver {
         command: Command,
         hello: &Hello,
         progress: &Events,
+        on_spawn: &mut dyn FnMut(u32),
         hear: impl Fn(DriverOutput) + Send + 'static,
     ) -> Result<Self, StartError> {
         let (input, lines) = mpsc::channel();
@@ -91,6 +92,7 @@ impl Driver {
             None => limit::max_bytes(),
         };
         let (process, output) = launch(net, command, lines, line_limit)?;
+        process.iter().map(Child::id).for_each(on_spawn);
         let (welcomed, welcome) = mpsc::channel();
         let interrupter = Interrupter::from_sender(welcomed.clone(), || Err(StartError::interrupted()));
         progress.send(Event::Running(&interrupter));

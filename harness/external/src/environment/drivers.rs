@@ -127,6 +127,7 @@ impl Drivers {
             &built_in_hello,
             &mut logs[0],
             progress,
+            None,
             on_output("the built-in driver"),
         )
         .map_err(|error| error.reword(|why| secrets.redact(&format!("the built-in driver: {why}"))))?;
@@ -149,13 +150,11 @@ impl Drivers {
                     &hello,
                     &mut logs[1],
                     progress,
+                    guard,
                     on_output("the driver"),
                 );
                 let driver = driver
                     .map_err(|error| error.reword(|why| secrets.redact(&format!("the driver: {why}"))))?;
-                if let Some((id, guard)) = driver.id().zip(guard) {
-                    guard.watch(id);
-                }
                 Some(driver)
             }
             None => None,
@@ -229,13 +228,30 @@ fn start_driver(
     hello: &Hello,
     log: &mut Log,
     progress: &Events,
+    mut guard: Option<&mut Guard>,
     on_output: impl Fn(DriverOutput) + Send + 'static,
 ) -> Result<Driver, StartError> {
     command.stderr(
         log.open()
             .map_err(|error| StartError::new(format!("cannot open its log: {error}")))?,
     );
-    Driver::start(net, command, hello, progress, on_output).map_err(|error| match log.last_lines() {
+    // The control node may exit while it waits for the hello.
+    let mut watched = None;
+    let started = Driver::start(
+        net,
+        command,
+        hello,
+        progress,
+        &mut |id| {
+            watched = Some(id);
+            guard.iter_mut().for_each(|guard| guard.watch(id));
+        },
+        on_output,
+    );
+    if let (Err(_), Some(id), Some(guard)) = (&started, watched, guard) {
+        guard.forget(id);
+    }
+    started.map_err(|error| match log.last_lines() {
         last if last.is_empty() => error,
         last => error.reword(|why| format!("{why}\nits last output:\n{last}")),
     })
