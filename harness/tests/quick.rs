@@ -50,6 +50,7 @@ const QUICK: &[&str] = &[
     "commands::histories::generated",
     "commands::init::",
     "commands::matrix::",
+    "commands::outputs::every_option",
     "commands::probe::probe_classifies",
     "commands::recorder::",
     "commands::runs::node_data",

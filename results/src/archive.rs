@@ -1,15 +1,17 @@
 //! Export of a run as a zip archive, and import of such an archive.
 
-use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, BufWriter, Seek, Write};
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, BufWriter, Seek, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Component, Path, PathBuf};
 
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
 use crate::error::StoreError;
+use crate::files::{PARTIAL, folder_of, same_bytes};
 use crate::folder::RunFolder;
-use crate::layout::{JUNIT, LOCK, NODE_DATA, REPORT, TEST, VERDICT};
+use crate::layout::{HISTORY, JUNIT, LOCK, NODE_DATA, REPORT, TEST, VERDICT};
 use crate::store::folder_name;
 
 /// The file extension of an archive.
@@ -79,8 +81,8 @@ impl RunFolder {
             .map_err(StoreError::io(&self.archive_name(), "write the archive"))
     }
 
-    /// Unpacks an archive into a folder next to it, named after the run. An existing folder is reused if it has the same
-    /// files; otherwise a number is appended to the name.
+    /// Unpacks an archive into a folder next to it, named after the run, or into the temporary directory if that is not writable. An
+    /// existing folder is reused if it has the same files; otherwise a number is appended to the name.
     ///
     /// # Errors
     /// If the archive cannot be read, contains anything other than a run, or cannot be unpacked.
@@ -90,20 +92,26 @@ impl RunFolder {
             .map_err(io::Error::from)
             .map_err(StoreError::io(archive, "read it as a zip"))?;
         let root = check(archive, &mut zip)?;
-        let temporary = archive.with_file_name(format!(".{root}-{}", std::process::id()));
-        let unpacked = unpack(&mut zip, &temporary)
-            .map_err(StoreError::io(archive, "unpack it"))
-            .and_then(|()| RunFolder::at(temporary.join(&root)).move_beside(archive));
-        // Best effort: a leftover temporary folder is harmless.
-        let _ = fs::remove_dir_all(&temporary);
-        unpacked
+        let create_in = |folder: &Path| tempfile::Builder::new().prefix(PARTIAL).tempdir_in(folder);
+        let (temporary, sibling) = match create_in(folder_of(archive)) {
+            Ok(temporary) => (temporary, archive.to_owned()),
+            Err(_) => private_folder()
+                .and_then(|folder| Ok((create_in(&folder)?, folder.join(&root))))
+                .map_err(|error| {
+                    let problem =
+                        format!("cannot unpack it beside itself or in the temporary directory: {error}");
+                    StoreError::new(archive, problem, "set TMPDIR to a writable folder")
+                })?,
+        };
+        unpack(&mut zip, temporary.path()).map_err(StoreError::io(archive, "unpack it"))?;
+        RunFolder::at(temporary.path().join(&root)).move_beside(&sibling)
     }
 
-    /// Moves an unpacked run beside its archive, unless it is there already.
-    fn move_beside(&self, archive: &Path) -> Result<Self, StoreError> {
+    /// Moves an unpacked run beside another path, unless it is there already.
+    fn move_beside(&self, sibling: &Path) -> Result<Self, StoreError> {
         let name = self.run_name();
         let files = list_files(self.path(), MAX_DEPTH)?;
-        let mut target = archive.with_file_name(&name);
+        let mut target = sibling.with_file_name(&name);
         for number in 2.. {
             if target.symlink_metadata().is_err() {
                 match fs::rename(self.path(), &target) {
@@ -116,7 +124,7 @@ impl RunFolder {
             if self.is_copied_at(&files, &target) {
                 break;
             }
-            target = archive.with_file_name(format!("{name}.{number}"));
+            target = sibling.with_file_name(format!("{name}.{number}"));
         }
         Ok(RunFolder::at(target))
     }
@@ -133,20 +141,29 @@ impl RunFolder {
     }
 }
 
-fn same_bytes(one: &Path, other: &Path) -> io::Result<bool> {
-    let (mut one, mut other) = (
-        BufReader::new(File::open(one)?),
-        BufReader::new(File::open(other)?),
-    );
-    loop {
-        let (left, right) = (one.fill_buf()?, other.fill_buf()?);
-        let length = left.len().min(right.len());
-        if length == 0 || left[..length] != right[..length] {
-            return Ok(left.is_empty() && right.is_empty());
-        }
-        one.consume(length);
-        other.consume(length);
+/// This user's folder for unpacked archives. Others can create that name first in a shared temporary directory.
+fn private_folder() -> io::Result<PathBuf> {
+    let user = tempfile::tempfile()?.metadata()?.uid();
+    let folder = std::env::temp_dir().join(format!("perjury-archives-{user}"));
+    DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
+    let found = folder.symlink_metadata()?;
+    match found.is_dir() && found.uid() == user {
+        true => Ok(folder),
+        false => Err(io::Error::other(format!(
+            "{} is not this user's folder",
+            folder.display()
+        ))),
     }
+}
+
+/// Whether a file is an exported run.
+pub(crate) fn is_export(path: &Path) -> bool {
+    let history = || {
+        let mut zip = ZipArchive::new(File::open(path).ok()?).ok()?;
+        let root = check(path, &mut zip).ok()?;
+        zip.index_for_name(&format!("{root}/{HISTORY}"))
+    };
+    history().is_some()
 }
 
 /// The files in a folder, sorted, except the nodes' data, the lock and temporary files. Links are not followed.

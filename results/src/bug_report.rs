@@ -9,6 +9,7 @@ use crate::evidence::Evidence;
 use crate::github::escape_markdown;
 use crate::{counterexample, words};
 
+const CHECKSUM_START: &str = "\n<!-- perjury shrink ";
 const MAX_LINE_CHARS: usize = 500;
 const MAX_COUNTEREXAMPLE_LINES: usize = 10;
 
@@ -18,6 +19,17 @@ pub fn render(evidence: &Evidence, kind: &str, plan: &str, command: &str, rate: 
     // Writing to a string cannot fail.
     let _ = write(&mut out, evidence, kind, plan, command, rate);
     out
+}
+
+/// Appends a checksum, as a comment, which shows later whether the user has edited the report.
+pub fn with_checksum(text: &str) -> String {
+    let checksum = xxhash_rust::xxh64::xxh64(text.as_bytes(), 0);
+    format!("{text}{CHECKSUM_START}{checksum:016x} -->\n")
+}
+
+pub(crate) fn is_unedited(file: &str) -> bool {
+    file.rsplit_once(CHECKSUM_START)
+        .is_some_and(|(text, _)| with_checksum(text) == file)
 }
 
 /// One line about the run's failure of this kind, which need not be its first.

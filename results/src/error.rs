@@ -11,6 +11,7 @@ pub struct StoreError {
     problem: String,
     remedy: &'static str,
     source: Option<io::Error>,
+    is_refusal: bool,
 }
 
 impl StoreError {
@@ -20,6 +21,15 @@ impl StoreError {
             problem: problem.into(),
             remedy,
             source: None,
+            is_refusal: false,
+        }
+    }
+
+    /// The user asked for something that would harm a file.
+    pub(crate) fn refusal(path: &Path, problem: &str, remedy: &'static str) -> Self {
+        StoreError {
+            is_refusal: true,
+            ..Self::new(path, problem, remedy)
         }
     }
 
@@ -45,6 +55,7 @@ impl StoreError {
                 problem: format!("cannot {tried}: {error}"),
                 remedy,
                 source: Some(error),
+                is_refusal: false,
             }
         }
     }
@@ -52,6 +63,11 @@ impl StoreError {
     /// The file or folder that caused the error.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Whether it is a usage error, after which nothing has changed.
+    pub fn is_refusal(&self) -> bool {
+        self.is_refusal
     }
 
     /// Whether the file or folder does not exist.

@@ -1,7 +1,8 @@
 //! File I/O for the store: atomic writes, versioned JSON, and a line buffer that writes only complete lines.
 
-use std::fs::{self, File};
-use std::io::Write;
+use std::fs::{self, File, Permissions};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
@@ -9,22 +10,45 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::StoreError;
 
-/// Writes a file so that a reader sees the old content or the new, never half of it.
-pub(crate) fn write_atomically(path: &Path, content: &[u8]) -> Result<(), StoreError> {
-    let mut name = path.file_name().unwrap_or_default().to_os_string();
-    name.push(".tmp");
-    let temporary = path.with_file_name(name);
-    let write = || {
-        let mut file = File::create(&temporary)?;
-        file.write_all(content)?;
-        file.sync_data()?;
-        fs::rename(&temporary, path)
-    };
-    write().map_err(|error| {
-        // Best effort: a leftover temporary file is harmless.
-        let _ = fs::remove_file(&temporary);
-        StoreError::io(path, "write it")(error)
-    })
+/// How the name of a file begins until it is complete.
+pub(crate) const PARTIAL: &str = ".perjury-partial-";
+
+/// Writes a file so that a reader sees the old content or the new, never half of it. An old file's permissions stay.
+pub(crate) fn replace_atomically(path: &Path, mut content: impl Read) -> io::Result<File> {
+    let mut partial = tempfile::Builder::new()
+        .prefix(PARTIAL)
+        .suffix(".tmp")
+        .permissions(Permissions::from_mode(0o666))
+        .tempfile_in(folder_of(path))?;
+    if let Ok(old) = fs::metadata(path) {
+        // Some file systems have no permissions.
+        let _ = partial.as_file().set_permissions(old.permissions());
+    }
+    io::copy(&mut content, partial.as_file_mut())?;
+    partial.as_file().sync_data()?;
+    Ok(partial.persist(path)?)
+}
+
+/// The folder that has this path, which is `.` for a bare name.
+pub(crate) fn folder_of(path: &Path) -> &Path {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    parent.unwrap_or(Path::new("."))
+}
+
+pub(crate) fn same_bytes(one: &Path, other: &Path) -> io::Result<bool> {
+    let (mut one, mut other) = (
+        BufReader::new(File::open(one)?),
+        BufReader::new(File::open(other)?),
+    );
+    loop {
+        let (left, right) = (one.fill_buf()?, other.fill_buf()?);
+        let length = left.len().min(right.len());
+        if length == 0 || left[..length] != right[..length] {
+            return Ok(left.is_empty() && right.is_empty());
+        }
+        one.consume(length);
+        other.consume(length);
+    }
 }
 
 /// Writes a value as indented JSON, atomically.
@@ -32,7 +56,9 @@ pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Stor
     let mut bytes = serde_json::to_vec_pretty(value)
         .map_err(|error| StoreError::new(path, format!("cannot be serialized as JSON: {error}"), ""))?;
     bytes.push(b'\n');
-    write_atomically(path, &bytes)
+    replace_atomically(path, &bytes[..])
+        .map(drop)
+        .map_err(StoreError::io(path, "write it"))
 }
 
 /// Reads a whole file.

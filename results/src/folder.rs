@@ -150,6 +150,14 @@ impl RunFolder {
         RunLock::is_held(&self.path)
     }
 
+    /// Checks that reading the run cannot leave its folder.
+    ///
+    /// # Errors
+    /// If one of its files is a link.
+    pub fn check_for_links(&self) -> Result<(), StoreError> {
+        crate::layout::check_for_links(&self.path)
+    }
+
     /// Loads the whole run. This also works for a run that was killed.
     ///
     /// # Errors

@@ -2,13 +2,14 @@
 
 use crate::error::StoreError;
 use crate::evidence::Evidence;
-use crate::files::write_atomically;
+use crate::file_kinds::{JUNIT, REPORT};
 use crate::folder::RunFolder;
 use crate::hunt::{HuntFolder, HuntRecord};
+use crate::output_file::OutputFile;
 use crate::report::hunt::{self, Location};
 
 impl RunFolder {
-    /// Writes `report.html` and `junit.xml`, replacing existing files.
+    /// Writes `report.html` and `junit.xml`, replacing earlier ones.
     ///
     /// # Errors
     /// If one of them cannot be written.
@@ -21,8 +22,10 @@ impl RunFolder {
                 "this is a bug; please report it",
             )
         })?;
-        write_atomically(&path, page.as_bytes())?;
-        write_atomically(&self.junit_path(), crate::junit::render(evidence).as_bytes())
+        let junit = OutputFile::unnamed(self.junit_path(), JUNIT);
+        junit.check(&[])?;
+        OutputFile::unnamed(path, REPORT).write(page.as_bytes())?;
+        junit.write(crate::junit::render(evidence).as_bytes()).map(drop)
     }
 }
 
@@ -34,6 +37,8 @@ impl HuntFolder {
     pub fn write(&self, record: &HuntRecord) -> Result<(), StoreError> {
         self.write_record(record)?;
         let page = hunt::render(self, record, Location::File)?;
-        write_atomically(&self.page_path(), page.as_bytes())
+        OutputFile::unnamed(self.page_path(), REPORT)
+            .write(page.as_bytes())
+            .map(drop)
     }
 }

@@ -1,4 +1,4 @@
-//! Deleting old runs and hunts from the store.
+//! Deleting old runs and hunts from the store. Files that the user has added stay, with their folders.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,9 +9,10 @@ use jiff::Timestamp;
 use perjury_verdict::exit;
 
 use crate::error::StoreError;
+use crate::file_kinds::BUG_REPORT;
 use crate::folder::{RunFolder, RunState};
 use crate::hunt::{HuntFolder, HuntRecord};
-use crate::layout::RunLock;
+use crate::layout::{self, LOCK, NODE_DATA, RunLock, TEST};
 use crate::store::RunStore;
 
 /// How long a new hunt's folder may have neither a lock nor a record.
@@ -52,7 +53,9 @@ impl RunStore {
         }
         let (hunts, linked_runs) = self.prunable_hunts(prune, now)?;
         let mut doomed = Vec::new();
-        for (position, listed) in self.list()?.into_iter().enumerate() {
+        let mut runs = self.list()?;
+        runs.retain(|run| layout::has_generated_name(run.folder.path()));
+        for (position, listed) in runs.into_iter().enumerate() {
             let newest = prune.keep.is_some_and(|keep| position < keep);
             // A run whose record is damaged has no age: only its position can keep it.
             let young = prune.older_than.is_some_and(|limit| {
@@ -66,7 +69,7 @@ impl RunStore {
             let running = matches!(listed.state, Ok(RunState::Running)) || listed.folder.is_live()?;
             if !(newest || young || failure || running || linked_runs.contains(listed.folder.path())) {
                 doomed.push(PrunedRun {
-                    bytes: size(listed.folder.path())?,
+                    bytes: size(&self.disposable(listed.folder.path())?)?,
                     folder: listed.folder,
                     is_hunt: false,
                 });
@@ -75,7 +78,7 @@ impl RunStore {
         doomed.extend(hunts);
         for dir in self.abandoned_scratch()? {
             doomed.push(PrunedRun {
-                bytes: size(&dir)?,
+                bytes: size(&self.disposable(&dir)?)?,
                 folder: RunFolder::at(dir),
                 is_hunt: false,
             });
@@ -91,7 +94,9 @@ impl RunStore {
     ) -> Result<(Vec<PrunedRun>, BTreeSet<PathBuf>), StoreError> {
         let (mut prunable, mut linked_runs) = (Vec::new(), BTreeSet::new());
         let mut recorded = 0;
-        for hunt in HuntFolder::list(self.root()) {
+        let mut hunts = HuntFolder::list(self.root());
+        hunts.retain(|hunt| layout::has_generated_name(hunt.path()));
+        for hunt in hunts {
             let is_within = |limit| hunt.started_at().is_some_and(|at| is_younger(at, limit, now));
             let record = hunt.read();
             let is_kept = if hunt.has_record() {
@@ -108,15 +113,41 @@ impl RunStore {
             if is_kept || hunt.is_live()? {
                 let groups = record.iter().flat_map(HuntRecord::groups);
                 linked_runs.extend(groups.filter_map(|group| Some(self.root().join(group.folder.as_ref()?))));
-            } else {
+                continue;
+            }
+            let own = self.disposable(hunt.path())?;
+            let is_empty = || {
+                hunt.path()
+                    .read_dir()
+                    .is_ok_and(|mut entries| entries.next().is_none())
+            };
+            // Otherwise it was pruned before, and only the user's files remain.
+            if !own.is_empty() || is_empty() {
                 prunable.push(PrunedRun {
-                    bytes: size(hunt.path())?,
+                    bytes: size(&own)?,
                     folder: RunFolder::at(hunt.path()),
                     is_hunt: true,
                 });
             }
         }
         Ok((prunable, linked_runs))
+    }
+
+    /// What deleting a folder removes, in that order.
+    fn disposable(&self, dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
+        // Only scratch folders are at the top of the store.
+        if dir.parent() == Some(self.root()) {
+            return Ok(vec![dir.to_owned()]);
+        }
+        let mut own = layout::own_entries(dir)?;
+        own.retain(|path| {
+            let is_edited =
+                || path.extension().is_some_and(|ending| ending == "md") && !(BUG_REPORT.recognizes)(path);
+            path.ends_with(NODE_DATA) || !(path.is_symlink() || is_edited())
+        });
+        // A run that is only partly deleted stays listed, so that it can be pruned again.
+        own.sort_by_key(|path| (path.ends_with(LOCK), path.ends_with(TEST)));
+        Ok(own)
     }
 
     /// Deletes the runs that [`RunStore::prunable`] lists, points `latest` at the newest remaining run, and returns the
@@ -131,8 +162,17 @@ impl RunStore {
             let Some(lock) = RunLock::try_take(dir)? else {
                 continue;
             };
-            fs::remove_dir_all(dir).map_err(StoreError::io(dir, "remove it"))?;
+            for path in self.disposable(dir)? {
+                let result = match path.is_dir() {
+                    true if path == dir || path.ends_with(NODE_DATA) => fs::remove_dir_all(&path),
+                    // This fails, as intended, if a folder of logs has other files.
+                    true => fs::remove_dir(&path).or(Ok(())),
+                    false => fs::remove_file(&path),
+                };
+                result.map_err(StoreError::io(&path, "remove it"))?;
+            }
             drop(lock);
+            let _ = fs::remove_dir(dir);
             if let Some(test) = dir.parent().filter(|parent| *parent != self.root()) {
                 // This fails, as intended, if the folder still has other runs.
                 let _ = fs::remove_dir(test);
@@ -140,7 +180,8 @@ impl RunStore {
             removed.push(pruned);
         }
         if !removed.is_empty() {
-            let newest = self.list_folders()?.into_iter().next();
+            let mut remaining = self.list_folders()?.into_iter();
+            let newest = remaining.find(|run| layout::is_dated(run.path()));
             let relative = newest
                 .as_ref()
                 .and_then(|folder| folder.path().strip_prefix(self.root()).ok());
@@ -155,19 +196,21 @@ fn is_younger(started_at: Timestamp, limit: Duration, now: Timestamp) -> bool {
     Duration::try_from(age).is_ok_and(|age| age < limit) || age.is_negative()
 }
 
-fn size(dir: &Path) -> Result<u64, StoreError> {
-    let mut bytes = 0;
-    for entry in fs::read_dir(dir).map_err(StoreError::io(dir, "list it"))? {
-        let entry = entry.map_err(StoreError::io(dir, "list it"))?;
-        let path = entry.path();
-        let metadata = entry
-            .metadata()
-            .map_err(StoreError::io(&path, "read its metadata"))?;
-        bytes += if metadata.is_dir() {
-            size(&path)?
-        } else {
-            metadata.len()
-        };
+/// The bytes of these files, and of whole scratch folders and nodes' data.
+fn size(paths: &[PathBuf]) -> Result<u64, StoreError> {
+    let is_log_folder = |path: &PathBuf| paths.iter().any(|log| log.parent() == Some(path.as_path()));
+    let sizes = paths.iter().filter(|path| !is_log_folder(path));
+    sizes
+        .map(|path| size_of_tree(path).map_err(StoreError::io(path, "measure it")))
+        .sum()
+}
+
+fn size_of_tree(path: &Path) -> std::io::Result<u64> {
+    let metadata = path.symlink_metadata()?;
+    match metadata.is_dir() {
+        true => fs::read_dir(path)?
+            .map(|entry| size_of_tree(&entry?.path()))
+            .sum(),
+        false => Ok(metadata.len()),
     }
-    Ok(bytes)
 }

@@ -45,6 +45,7 @@ impl RunStore {
     /// If it cannot be created.
     pub fn scratch(&self) -> Result<Scratch, StoreError> {
         static COUNT: AtomicU64 = AtomicU64::new(0);
+        self.check_latest()?;
         crate::files::create_store(self.root());
         loop {
             let (process, count) = (std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
@@ -76,12 +77,19 @@ impl RunStore {
         let mut abandoned = Vec::new();
         for dir in list_subfolders(self.root())? {
             let name = dir.file_name().unwrap_or_default().to_string_lossy();
-            if name.starts_with(PREFIX) && is_abandoned(&dir)? {
+            if is_generated(&name) && is_abandoned(&dir)? {
                 abandoned.push(dir);
             }
         }
         Ok(abandoned)
     }
+}
+
+/// Whether [`RunStore::scratch`] can have chosen this name. The store may be a folder that has the user's files too.
+fn is_generated(name: &str) -> bool {
+    let parts = Vec::from_iter(name.strip_prefix(PREFIX).unwrap_or_default().split('-'));
+    matches!(parts[..], [time, _, _] if time.len() >= 16)
+        && parts.iter().all(|part| u128::from_str_radix(part, 16).is_ok())
 }
 
 fn is_abandoned(dir: &Path) -> Result<bool, StoreError> {
@@ -118,7 +126,11 @@ mod tests {
             id: "abcdef".to_owned(),
             ..TestRecord::default()
         };
-        let folder = |name: &str| root.path().join(format!("{PREFIX}{name}"));
+        let names = ["killed", "old-killed", "starting", "old-running"];
+        let folder = |name: &str| {
+            let number = names.iter().position(|known| *known == name).expect("a name");
+            root.path().join(format!("{PREFIX}18f0000000000000-1-{number}"))
+        };
         let live = store.scratch().expect("a scratch folder");
         fs::create_dir(folder("killed")).expect("a folder");
         fs::write(folder("killed").join(LOCK), "").expect("a lock file");
@@ -131,7 +143,7 @@ mod tests {
             ..PrunePolicy::default()
         };
         store.prune(&policy, Timestamp::now()).expect("pruned");
-        let remain = ["killed", "old-killed", "starting", "old-running"].map(|name| folder(name).exists());
+        let remain = names.map(|name| folder(name).exists());
         assert_eq!(remain, [false, false, true, true]);
         let path = live.path().to_owned();
         assert!(path.exists());

@@ -5,12 +5,10 @@ use std::path::{Path, PathBuf};
 
 use crate::error::StoreError;
 use crate::folder::{RunFolder, RunState};
+use crate::latest::{self, LATEST};
 use crate::layout::TEST;
 use crate::record::TestRecord;
 use crate::run::RunWriter;
-
-/// The name that refers to the newest run. It is reserved, so no test's folder has this name.
-pub const LATEST: &str = "latest";
 
 /// A folder of runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,8 +43,9 @@ impl RunStore {
     /// Creates and locks the folder of a new run, writes `test.json`, and points `latest` at it.
     ///
     /// # Errors
-    /// If the run's folder exists already, or something cannot be written.
+    /// If the run's folder exists already, `latest` is not the store's, or something cannot be written.
     pub fn create(&self, test: &TestRecord) -> Result<RunWriter, StoreError> {
+        self.check_latest()?;
         let relative = run_path(test);
         let dir = self.root.join(&relative);
         if dir.join(TEST).exists() {
@@ -111,7 +110,7 @@ impl RunStore {
     }
 
     /// Finds a run. `wanted` is `latest`, an id or a prefix of one, a folder name, a test name (for its newest run), or a
-    /// path. The path may be a run's folder, a file in it, or an archive, which is unpacked next to itself.
+    /// path. The path may be a run's folder, a file in it, or an archive, which is then unpacked.
     ///
     /// # Errors
     /// If no run matches, or the prefix is ambiguous.
@@ -175,46 +174,44 @@ impl RunStore {
         }
     }
 
-    /// Points `latest` at a run, or removes it. The link is only for users; the store never reads it.
+    /// Checks that a new run can become `latest`, and changes nothing.
+    ///
+    /// # Errors
+    /// If something else has that name. Whoever reads `latest` would take it for the new run.
+    pub fn check_latest(&self) -> Result<(), StoreError> {
+        let link = self.root.join(LATEST);
+        if is_copy_of_run(&link) || latest::is_replaceable(&link) {
+            return Ok(());
+        }
+        Err(StoreError::refusal(
+            &link,
+            "is not a run, but this name is reserved for the link to the newest run",
+            "move it, or choose another folder with --store",
+        ))
+    }
+
+    /// Points `latest` at a run, or removes it.
     pub(crate) fn point_latest(&self, relative: Option<&Path>) -> Result<(), StoreError> {
         let link = self.root.join(LATEST);
-        if fs::symlink_metadata(&link).is_ok_and(|found| found.is_dir()) {
+        if is_copy_of_run(&link) {
             self.put_back(&link)?;
         }
-        let Some(relative) = relative else {
-            return match fs::remove_file(&link).map_err(StoreError::io(&link, "remove it")) {
-                Err(error) if !error.is_not_found() => Err(error),
-                _ => Ok(()),
-            };
-        };
-        // Under `cargo test`, threads of one process share a store.
-        let run = relative.file_name().unwrap_or_default().to_string_lossy();
-        let temporary = self.root.join(format!(".{LATEST}-{}-{run}", std::process::id()));
-        // A killed process with the same PID may have left it behind.
-        let _ = fs::remove_file(&temporary);
-        symlink(relative, &temporary)
-            .and_then(|()| fs::rename(&temporary, &link))
-            .map_err(StoreError::io(&link, "link it to the newest run"))
+        latest::point(&link, relative)
+    }
+
+    /// Moves a run to its own folder in the store.
+    fn put_back(&self, copy: &Path) -> Result<(), StoreError> {
+        let home = self.root.join(run_path(&RunFolder::at(copy).read_test()?));
+        home.parent()
+            .map_or(Ok(()), fs::create_dir_all)
+            .and_then(|()| latest::merge(copy, &home))
+            .map_err(StoreError::io(copy, "move the run into its test's folder"))
     }
 }
 
-impl RunStore {
-    /// Moves a run that is stored as `latest` back to its own folder. This happens in a downloaded store, because
-    /// uploads follow links.
-    fn put_back(&self, copy: &Path) -> Result<(), StoreError> {
-        let test = RunFolder::at(copy).read_test().map_err(|_| {
-            let problem = "is a folder, but this name is reserved for the link to the newest run";
-            StoreError::new(copy, problem, "move it, or choose another folder with --store")
-        })?;
-        let home = self.root.join(run_path(&test));
-        if home.join(TEST).exists() {
-            return fs::remove_dir_all(copy).map_err(StoreError::io(copy, "remove the copy of a run"));
-        }
-        home.parent()
-            .map_or(Ok(()), fs::create_dir_all)
-            .and_then(|()| fs::rename(copy, &home))
-            .map_err(StoreError::io(copy, "move the run into its test's folder"))
-    }
+/// `latest` is such a folder in a downloaded store, because uploads follow links.
+fn is_copy_of_run(path: &Path) -> bool {
+    !path.is_symlink() && RunFolder::at(path).read_test().is_ok()
 }
 
 /// Where in a store a run belongs.
@@ -226,16 +223,6 @@ fn run_path(test: &TestRecord) -> PathBuf {
 pub(crate) fn folder_name(test: &TestRecord) -> String {
     let time = test.started_at.strftime("%Y%m%dT%H%M%S.%3fZ");
     format!("{time}-{}", safe_name(&test.id))
-}
-
-#[cfg(unix)]
-fn symlink(target: &Path, link: &Path) -> std::io::Result<()> {
-    std::os::unix::fs::symlink(target, link)
-}
-
-#[cfg(not(unix))]
-fn symlink(target: &Path, link: &Path) -> std::io::Result<()> {
-    fs::write(link, target.to_string_lossy().as_bytes())
 }
 
 /// A name that can be a folder anywhere: letters, digits, `.`, `_`, `-`; not hidden, not `latest`.

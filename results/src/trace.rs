@@ -67,6 +67,15 @@ fn micros(nanoseconds: u64) -> f64 {
     nanoseconds as f64 / 1e3
 }
 
+/// Whether a text begins like a trace of ours.
+pub(crate) fn is_trace(text: &str) -> bool {
+    let mut start = TraceEventWriter {
+        out: BufWriter::new(Vec::new()),
+        first: true,
+    };
+    start.name(RUN, None, "run").is_ok() && text.as_bytes().starts_with(start.out.buffer())
+}
+
 /// Writes a run as a trace.
 ///
 /// # Errors

@@ -62,7 +62,10 @@ impl From<io::Error> for Error {
 
 impl From<StoreError> for Error {
     fn from(error: StoreError) -> Self {
-        Error::harness(error)
+        match error.is_refusal() {
+            true => Error::usage(error),
+            false => Error::harness(error),
+        }
     }
 }
 

@@ -1,29 +1,9 @@
-//! Writes result files.
+//! The text of plans.
 
-use std::io::Write;
-use std::path::Path;
-
-use perjury_engine::{Error, Result};
+use perjury_engine::Result;
 use perjury_nemesis::Plan;
 use perjury_results::crash_states::CrashFocus;
 use perjury_workloads::table::Step;
-
-/// Writes a file. An existing one keeps its contents if that fails.
-///
-/// # Errors
-/// If it cannot be written.
-pub fn replace_file(path: &Path, content: &[u8]) -> Result<()> {
-    let write = || match std::fs::symlink_metadata(path) {
-        Ok(existing) if existing.is_file() => {
-            let mut file = tempfile::NamedTempFile::new_in(path.with_file_name("."))?;
-            file.write_all(content)?;
-            file.as_file().set_permissions(existing.permissions())?;
-            file.persist(path).map(drop).map_err(|error| error.error)
-        }
-        _ => std::fs::write(path, content),
-    };
-    write().map_err(|error| Error::Harness(format!("{}: {error}", path.display())))
-}
 
 /// The plan with one step on each line.
 pub(crate) fn plan_json(plan: &Plan, program: &[Step], focus: Option<&CrashFocus>) -> Result<String> {

@@ -18,5 +18,4 @@ mod launcher;
 pub mod regression;
 pub mod shrink;
 
-pub use files::replace_file;
 pub use launcher::{FinishedRun, Launcher, default_jobs};

@@ -13,6 +13,7 @@ use perjury_engine::{Events, Rerun, RunOptions, Target, TestSpec, cargo_test};
 use perjury_external::systems;
 use perjury_nemesis::catalogue::SWARM;
 use perjury_results::hunt::{HuntRecord, KINDS_VERSION};
+use perjury_results::{OutputFile, file_kinds};
 use perjury_runner::exit;
 use perjury_search::hunt::{Choices, Event, Hunt, MAX_SEARCH, Page, RUN_VARIABLE, Start};
 use perjury_search::{FinishedRun, Launcher, default_jobs, regression, shrink};
@@ -205,8 +206,11 @@ impl Test {
             base: TestSpec { settings, ..base },
             credentials: Vec::new(),
             store: setup.store.clone(),
-            output: failure.folder.path().join(shrink::PLAN_FILE),
-            regression: failure.folder.path().join(regression::DEFAULT_FILE),
+            output: OutputFile::unnamed(failure.folder.path().join(shrink::PLAN_FILE), file_kinds::PLAN),
+            regression: OutputFile::unnamed(
+                failure.folder.path().join(regression::DEFAULT_FILE),
+                file_kinds::REGRESSION,
+            ),
             jobs: default_jobs(system_file.as_ref()),
             limit,
         };
@@ -214,7 +218,10 @@ impl Test {
             .map_err(Error::of_engine)?;
         print_line(&format!("reproduced: {}", shrunk.rate()));
         if shrunk.proof.is_some() {
-            print_line(&format!("regression file: {}", options.regression.display()));
+            print_line(&format!(
+                "regression file: {}",
+                options.regression.path().display()
+            ));
         }
         shrunk.kept.map(Report::read).transpose()
     }

@@ -402,8 +402,8 @@ pub struct MatrixArgs {
     #[arg(long, env = "PERJURY_SCHEDULER", default_value_t = Scheduler::Timed)]
     pub scheduler: Scheduler,
     /// Also write the table to this HTML file.
-    #[arg(long, value_name = "FILE")]
-    pub page: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = super::outputs::file(perjury_results::file_kinds::MATRIX))]
+    pub page: Option<perjury_results::OutputFile>,
     #[command(flatten)]
     pub part: ShardArg,
     /// Where runs are stored.

@@ -1,15 +1,21 @@
 //! `perjury export`: writes a run as one file. Also opens exported archives for other commands.
 
-use std::fs::{self, File};
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::io::{Seek, Write};
+use std::path::Path;
 
-use perjury_results::{RunFolder, trace};
+use perjury_results::file_kinds::{ARCHIVE, FileKind, TRACE};
+use perjury_results::{OutputFile, RunFolder, trace};
 use perjury_runner::exit;
 
 use super::runs::find;
 use super::store::StoreArg;
-use super::{CommandError, Outcome};
+use super::{CommandError, Outcome, outputs};
+
+/// What `--output` may be, until `--trace` is known.
+const EXPORT: FileKind = FileKind {
+    name: "the archive or the trace of a run",
+    recognizes: |path| (ARCHIVE.recognizes)(path) || (TRACE.recognizes)(path),
+};
 
 /// The options of `export`.
 #[derive(Debug, clap::Args)]
@@ -21,8 +27,8 @@ pub struct ExportArgs {
     #[command(flatten)]
     pub store: StoreArg,
     /// Output file. Default: a file named after the run, in the current directory.
-    #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE")]
-    pub output: Option<PathBuf>,
+    #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE", value_parser = outputs::file(EXPORT))]
+    pub output: Option<OutputFile>,
     /// Export a trace for ui.perfetto.dev. Clients, nodes, faults and messages appear as tracks.
     #[arg(long, env = "PERJURY_TRACE")]
     pub trace: bool,
@@ -30,30 +36,29 @@ pub struct ExportArgs {
 
 /// Writes a run into a zip, or as a trace, and prints where it is.
 pub fn export_command(args: &ExportArgs) -> Outcome {
+    let kind = if args.trace { TRACE } else { ARCHIVE };
+    let named = args.output.clone().map(|file| file.of_kind(kind));
+    // Finding the run may unpack it.
+    named.iter().try_for_each(|file| file.check(&[]))?;
     let folder = find(&args.store, &args.run)?;
-    let path = args.output.clone().unwrap_or_else(|| match args.trace {
-        true => folder.archive_name().with_extension("trace.json"),
-        false => folder.archive_name(),
+    let output = named.unwrap_or_else(|| match args.trace {
+        true => OutputFile::unnamed(folder.archive_name().with_extension("trace.json"), kind),
+        false => OutputFile::unnamed(folder.archive_name(), kind),
     });
-    let harness_error =
-        |error: std::io::Error| CommandError::Harness(format!("cannot write {}: {error}", path.display()));
-    // Under another name until it is whole, so that nobody takes half of it for the run.
-    let mut partial = path.clone().into_os_string();
-    partial.push(".tmp");
-    let partial = PathBuf::from(partial);
-    let written = File::create(&partial)
-        .map_err(harness_error)
-        .and_then(|file| match args.trace {
-            true => trace::write(&folder.read_evidence()?, file).map_err(harness_error),
-            false => folder.export(file).map_err(CommandError::from),
-        })
-        .and_then(|()| fs::rename(&partial, &path).map_err(harness_error));
-    if let Err(error) = written {
-        // The half-written file would only be clutter; that it cannot be removed is no second error.
-        let _ = fs::remove_file(&partial);
-        return Err(error);
+    output.check(&[Path::new(&args.run)])?;
+    if args.trace {
+        let evidence = folder.read_evidence()?;
+        output.write_with(|out| trace::write(&evidence, out))?;
+    } else {
+        // Writing a zip needs a file that can seek.
+        let mut zip = output.draft()?;
+        folder.export(&mut zip)?;
+        zip.rewind()?;
+        output.write(zip)?;
     }
-    writeln!(super::stdout::lock(), "{}", path.display())?;
+    if !output.is_stdout() {
+        writeln!(super::stdout::lock(), "{}", output.path().display())?;
+    }
     Ok(exit::VALID)
 }
 

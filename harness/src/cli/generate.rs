@@ -1,16 +1,32 @@
 //! `perjury generate`: synthetic histories.
 
-use std::fs::File;
-use std::io::{BufWriter, Write};
-use std::path::{Path, PathBuf};
+use std::io::{self, BufWriter, Write};
 
 use perjury_checker::formats::{FileFormat, mark_as_own};
 use perjury_checker::generate::{Generator, Load, Plant, Recipe};
 use perjury_checker::models::ModelName;
+use perjury_results::OutputFile;
+use perjury_results::file_kinds::{FileKind, head};
 use perjury_runner::exit;
 
 use super::parse::permille;
-use super::{CommandError, Outcome, repeat};
+use super::{CommandError, Outcome, outputs, repeat};
+
+/// A recorded history cannot be made again, so only one with our mark counts. The two log formats have no place for it.
+const GENERATED: FileKind = FileKind {
+    name: "a generated history",
+    recognizes: |path| {
+        let text = head(path);
+        let first = text.lines().next().unwrap_or_default();
+        ["{\"perjury\":1,", "{:perjury 1,"]
+            .iter()
+            .any(|mark| first.starts_with(mark))
+            || matches!(
+                FileFormat::detect(first),
+                Some(FileFormat::EtcdLog | FileFormat::KvLog)
+            )
+    },
+};
 
 /// The options of `generate`.
 #[derive(Debug, clap::Args)]
@@ -45,8 +61,8 @@ pub struct GenerateArgs {
     #[arg(long, short, env = "PERJURY_FORMAT", default_value = "jsonl")]
     pub format: String,
     /// Output file. Default: standard output.
-    #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE")]
-    pub output: Option<PathBuf>,
+    #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE", value_parser = outputs::file(GENERATED))]
+    pub output: Option<OutputFile>,
 }
 
 /// Makes a history and prints it, or writes it into a file.
@@ -82,23 +98,18 @@ pub fn generate(args: &GenerateArgs) -> Outcome {
         seed,
     };
     let mut generator = Generator::new(&recipe);
-    match &args.output {
-        None => write(&mut generator, format, BufWriter::new(super::stdout::lock()))?,
-        Some(path) => {
-            let out = File::create(path).map_err(|error| write_error(path, &error))?;
-            match write(&mut generator, format, BufWriter::new(out)) {
-                Err(CommandError::Usage(problem)) => {
-                    // The half-written file would only be clutter; that it cannot be removed is no second error.
-                    let _ = std::fs::remove_file(path);
-                    return Err(CommandError::Usage(problem));
-                }
-                Err(CommandError::Harness(problem)) => {
-                    return Err(CommandError::Harness(format!("{}: {problem}", path.display())));
-                }
-                other => other?,
-            }
-        }
+    let mut problem = None;
+    let mut produce = |out: &mut dyn Write| write(&mut generator, format, BufWriter::new(out), &mut problem);
+    let written = match &args.output {
+        None => produce(&mut super::stdout::lock()).map_err(CommandError::from),
+        Some(file) => file.write_with(produce).map_err(CommandError::from),
+    };
+    if let Some(problem) = problem {
+        return Err(CommandError::Usage(format!(
+            "--format {format} cannot represent this history: {problem}"
+        )));
     }
+    written?;
     if let Some(index) = generator.planted() {
         let name = args.plant.as_deref().unwrap_or_default();
         say!("inserted a violation ({name}), completed by event {index}");
@@ -106,28 +117,27 @@ pub fn generate(args: &GenerateArgs) -> Outcome {
     Ok(exit::VALID)
 }
 
-fn write(generator: &mut Generator, format: FileFormat, mut out: impl Write) -> Result<(), CommandError> {
+/// If the format cannot represent an event, this fails and sets `problem`.
+fn write(
+    generator: &mut Generator,
+    format: FileFormat,
+    mut out: impl Write,
+    problem: &mut Option<String>,
+) -> io::Result<()> {
     let mut line = Vec::new();
     let mut first = matches!(format, FileFormat::Jsonl | FileFormat::Json | FileFormat::Edn);
     for event in generator.take_while(|_| !super::stdout::has_failed()) {
         line.clear();
         format.write(&event, &mut line).map_err(|error| {
-            let problem = &error.problem;
-            CommandError::Usage(format!(
-                "--format {format} cannot represent this history: {problem}"
-            ))
+            *problem = Some(error.problem);
+            io::ErrorKind::InvalidInput
         })?;
         if std::mem::take(&mut first) {
             mark_as_own(&mut line);
         }
         out.write_all(&line)?;
     }
-    out.flush()?;
-    Ok(())
-}
-
-fn write_error(path: &Path, error: &std::io::Error) -> CommandError {
-    CommandError::Usage(format!("cannot write {}: {error}", path.display()))
+    out.flush()
 }
 
 fn parse_name<T: std::str::FromStr>(name: &str) -> Result<T, CommandError>

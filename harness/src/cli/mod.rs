@@ -34,6 +34,7 @@ mod maelstrom_args;
 mod matrix;
 mod merge;
 mod options;
+mod outputs;
 mod parse;
 mod play;
 mod probe;
@@ -145,6 +146,7 @@ fn dispatch() -> Outcome {
     if let Some((name, matches)) = matches.subcommand()
         && let Some(definition) = command.find_subcommand(name)
     {
+        outputs::check(definition, matches)?;
         ignored::record(definition, matches);
         name_system(&mut cli.command, matches)?;
         complete(&mut cli.command, matches);

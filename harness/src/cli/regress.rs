@@ -1,15 +1,15 @@
 //! `perjury regress`: runs regression files against the current build.
 
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use perjury_engine::repeat::draw_seed;
-use perjury_results::RunOutcome;
 use perjury_results::regression::{RegressionResult, render_junit};
+use perjury_results::{OutputFile, RunOutcome, file_kinds};
 use perjury_runner::exit;
+use perjury_search::Launcher;
 use perjury_search::regression::{self, Regression};
-use perjury_search::{Launcher, replace_file};
 
 use super::child::Children;
 use super::interrupt::InterruptGuard;
@@ -61,8 +61,14 @@ pub fn regress(args: &RegressArgs) -> Outcome {
             super::systems::announce(&system_file)?;
         }
     }
+    let junit = args.store.dir.join(regression::TEST_NAME).join("junit.xml");
+    let junit = OutputFile::unnamed(junit, file_kinds::JUNIT).creating_folder();
+    junit.check(&[])?;
     let children = Children::new(args.check_limit);
     let _armed = InterruptGuard::new({
+        let junit = args.store.dir.join(regression::TEST_NAME).join("junit.xml");
+        let junit = OutputFile::unnamed(junit, file_kinds::JUNIT).creating_folder();
+        junit.check(&[])?;
         let children = children.clone();
         move || {
             say!("interrupted: checking the current run so far");
@@ -81,8 +87,8 @@ pub fn regress(args: &RegressArgs) -> Outcome {
     };
     let results: Vec<_> = files.iter().map(run).collect();
     let mut codes: Vec<u8> = results.iter().map(RegressionResult::exit_code).collect();
-    if let Err(error) = write_junit(&args.store.dir, &results) {
-        say!("error: cannot write junit.xml: {error}");
+    if let Err(error) = junit.write(render_junit(&results).as_bytes()) {
+        say!("error: {error}");
         codes.push(exit::HARNESS);
     }
     for result in results.iter().filter(|_| !args.json) {
@@ -106,10 +112,4 @@ fn publish(result: &RegressionResult, json: bool) -> Result<(), CommandError> {
         _ => print_verdict(folder, &evidence, OutputArgs { json, verbose: false })?,
     }
     Ok(())
-}
-
-fn write_junit(store: &Path, results: &[RegressionResult]) -> Result<(), CommandError> {
-    let folder = store.join(regression::TEST_NAME);
-    std::fs::create_dir_all(&folder)?;
-    replace_file(&folder.join("junit.xml"), render_junit(results).as_bytes())
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use perjury_node::testing::{PLAN, serialize_case};
+use perjury_node::testing::PLAN;
 use perjury_results::{RunFolder, RunStore};
 use perjury_simulator::ReplayCase;
 
@@ -105,11 +105,6 @@ fn parse(path: &Path, text: &str) -> Result<ReplayCase, CommandError> {
 pub fn override_settings(settings: &mut Vec<(String, String)>, given: &[(String, String)]) {
     settings.retain(|(name, _)| given.iter().all(|(other, _)| other != name));
     settings.extend_from_slice(given);
-}
-
-/// Writes a run to a file.
-pub fn write(path: &Path, case: &ReplayCase) -> Result<(), CommandError> {
-    perjury_search::replace_file(path, &serialize_case(case)?)
 }
 
 /// The command that replays what is at a path.

@@ -50,7 +50,10 @@ struct HttpError(StatusCode, String);
 
 impl From<StoreError> for HttpError {
     fn from(error: StoreError) -> Self {
-        HttpError(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+        match error.is_refusal() {
+            true => HttpError(StatusCode::FORBIDDEN, error.to_string()),
+            false => HttpError(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
+        }
     }
 }
 
@@ -149,12 +152,14 @@ fn html(page: impl Into<axum::body::Body>) -> Response {
 
 /// A run of the store by its whole id: unlike on the command line, nothing else names one here.
 fn run(shown: &ServedStore, id: &str) -> Result<RunFolder, HttpError> {
-    shown
+    let folder = shown
         .store
         .list_folders()?
         .into_iter()
         .find(|folder| folder.time_and_id().is_some_and(|(_, known)| known == id))
-        .ok_or_else(|| HttpError(StatusCode::NOT_FOUND, "there is no such run".to_owned()))
+        .ok_or_else(|| HttpError(StatusCode::NOT_FOUND, "there is no such run".to_owned()))?;
+    folder.check_for_links()?;
+    Ok(folder)
 }
 
 async fn index(State(shown): State<Arc<ServedStore>>) -> Answer {
@@ -181,6 +186,7 @@ async fn serve_hunt(State(shown): State<Arc<ServedStore>>, Path(id): Path<String
         .into_iter()
         .find(|hunt| hunt.id() == id)
         .ok_or_else(|| HttpError(StatusCode::NOT_FOUND, "there is no such hunt".to_owned()))?;
+    hunt.check_for_links()?;
     Ok(html(report::hunt::render(
         &hunt,
         &hunt.read()?,

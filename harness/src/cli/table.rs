@@ -1,9 +1,8 @@
 //! Tables for the terminal, in Markdown and as pages.
 
 use std::io::{self, Write};
-use std::path::Path;
 
-use perjury_results::report;
+use perjury_results::{OutputFile, report};
 
 use super::CommandError;
 
@@ -128,12 +127,12 @@ pub(super) fn print_row(out: &mut impl Write, heads: &[&str], cells: &[String]) 
 
 /// Writes the table as a page, if one is wanted.
 pub(super) fn write_page(
-    path: Option<&Path>,
+    page: Option<&OutputFile>,
     heads: &[&str],
     rows: Vec<Vec<String>>,
     note: String,
 ) -> Result<(), CommandError> {
-    let Some(path) = path else {
+    let Some(page) = page else {
         return Ok(());
     };
     let plain = |cell: String| cell.replace('`', "");
@@ -141,8 +140,7 @@ pub(super) fn write_page(
         .into_iter()
         .map(|cells| cells.into_iter().map(plain).collect())
         .collect();
-    std::fs::write(path, report::store::matrix_of(heads, rows, note)?)
-        .map_err(|error| CommandError::Harness(format!("{}: {error}", path.display())))?;
-    say!("the table as a page: {}", path.display());
+    page.write(report::store::matrix_of(heads, rows, note)?.as_bytes())?;
+    say!("the table as a page: {}", page.path().display());
     Ok(())
 }

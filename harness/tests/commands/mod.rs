@@ -5,6 +5,7 @@ mod histories;
 mod init;
 mod matrix;
 mod options;
+mod outputs;
 mod probe;
 mod recorder;
 mod runs;
@@ -24,6 +25,7 @@ tests! {
     ..init::tests();
     ..matrix::tests();
     ..options::tests();
+    ..outputs::tests();
     ..probe::tests();
     ..recorder::tests();
     ..runs::tests();

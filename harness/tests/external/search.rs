@@ -78,9 +78,16 @@ fn a_hunt_keeps_one_run_of_a_kind_which_shrinks(sandbox: &Sandbox) {
     sandbox.expect(&format!("test {options}"), 1, &["0 faults"]);
     assert_eq!(stored_runs(sandbox), kept + 1);
 
-    sandbox.write("small.json", "an earlier result");
+    let earlier = "{\"steps\": [\n],\n\"program\": []}";
+    sandbox.write("small.json", earlier);
     shrink_until(sandbox, "from ").expect(2, &[]);
-    assert_eq!(sandbox.read("small.json"), "an earlier result");
+    assert_eq!(sandbox.read("small.json"), earlier);
+
+    // The user has not named the bug report, and has added to it.
+    sandbox.write("small.md", format!("My analysis\n{text}"));
+    let line = "shrink --for 1s --output small.json --regression new/a.json";
+    sandbox.expect(line, USAGE, &["small.md: already exists"]);
+    assert!(!sandbox.path("new").exists());
 }
 
 fn every_run_of_a_hunt_has_the_options_of_test(sandbox: &Sandbox) {

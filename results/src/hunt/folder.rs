@@ -12,14 +12,12 @@ use serde_json::Value;
 use super::{HuntRecord, RunGroup};
 use crate::error::StoreError;
 use crate::files::write_json;
-use crate::layout::RunLock;
+use crate::layout::{self, HUNT_PAGE as PAGE, HUNT_RECORD as RECORD, RunLock};
 use crate::record::run_id;
 use crate::store::list_subfolders;
 
 /// No test's folder can have an `@` in its name. A hidden folder would be left out of CI artefacts.
 const HUNTS: &str = "@hunts";
-const RECORD: &str = "hunt.json";
-const PAGE: &str = "hunt.html";
 const TIME_FORMAT: &str = "%Y%m%dT%H%M%S%.6fZ";
 
 /// Separates the file from other JSON, which would otherwise be read as an empty hunt.
@@ -99,6 +97,14 @@ impl HuntFolder {
     /// As for [`HuntRecord::read`].
     pub fn read(&self) -> Result<HuntRecord, StoreError> {
         HuntRecord::read(&self.path.join(RECORD))
+    }
+
+    /// Checks that reading the hunt cannot leave the store.
+    ///
+    /// # Errors
+    /// If one of its files, or the folder of all hunts, is a link.
+    pub fn check_for_links(&self) -> Result<(), StoreError> {
+        layout::check_for_links(&self.path)
     }
 
     fn time_and_id(&self) -> Option<(&str, &str)> {

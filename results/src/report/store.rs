@@ -112,7 +112,7 @@ pub fn store(store: &RunStore, has_matrix: bool) -> Result<String, StoreError> {
 }
 
 fn build_hunt_row(folder: &HuntFolder) -> HuntRow {
-    let record = folder.read();
+    let record = folder.check_for_links().and_then(|()| folder.read());
     let ((badge, word), conclusion) = match &record {
         Ok(record) => {
             let progress = match (record.is_partial, folder.is_live()) {
@@ -163,6 +163,12 @@ fn build_row(run: &ListedRun) -> RunRow {
         id: words::sanitize(&run.id, 40),
         ..RunRow::default()
     };
+    if let Err(error) = run.folder.check_for_links() {
+        (row.class, row.mark, row.rank) = ("broken", "!", 1);
+        row.word = "unreadable".to_owned();
+        row.name = words::sanitize(&error.to_string(), usize::MAX);
+        return row;
+    }
     (row.class, row.mark, row.rank, row.word) = match &run.state {
         Ok(state) => {
             let (class, mark, rank) = match state {

@@ -13,12 +13,13 @@ use std::time::{Duration, Instant};
 
 use perjury_engine::{Error, Events, Result, TestSpec, repeat};
 use perjury_nemesis::faults::failpoint::describe_points;
+use perjury_results::file_kinds::{BUG_REPORT, PLAN};
 use perjury_results::{
-    Evidence, RunFolder, RunOutcome, RunStore, TestRecord, VerdictRecord, bug_report, plural,
+    Evidence, OutputFile, RunFolder, RunOutcome, RunStore, TestRecord, VerdictRecord, bug_report, plural,
 };
 use perjury_verdict::regression::{RequiredCoverage, loses_coverage};
 
-use crate::files::{plan_json, replace_file};
+use crate::files::plan_json;
 use crate::hidden;
 use crate::launcher::{Launcher, ScratchRun};
 use crate::regression::{RegressionFile, effective_faults, passing_time};
@@ -50,14 +51,32 @@ pub struct Options {
     /// Where a failing run of the result is kept.
     pub store: PathBuf,
     /// The file for the plan. The bug report is written beside it, as `.md`.
-    pub output: PathBuf,
-    /// The path of the regression file.
-    pub regression: PathBuf,
+    pub output: OutputFile,
+    /// The regression file.
+    pub regression: OutputFile,
 
     /// How many clusters run at once.
     pub jobs: u16,
     /// How long shrinking may take.
     pub limit: Duration,
+}
+
+impl Options {
+    /// Checks all outputs before the search, and returns the bug report's.
+    fn check_outputs(&self) -> Result<OutputFile> {
+        let (plan, regression) = (self.output.path(), self.regression.path());
+        if self.output.is_stream() {
+            return Err(Error::Usage(format!(
+                "{} is not a regular file, but the runs read their plan from it\nhint: name a .json file",
+                plan.display()
+            )));
+        }
+        let report = OutputFile::unnamed(plan.with_extension("md"), BUG_REPORT);
+        self.output.check(&[regression])?;
+        self.regression.check(&[])?;
+        report.check(&[plan, regression])?;
+        Ok(report)
+    }
 }
 
 /// The result of shrinking.
@@ -134,6 +153,7 @@ pub fn shrink(
             "this run has no violation, so there is nothing to shrink",
         ));
     };
+    let report_file = options.check_outputs()?;
     let kind = options.kind.clone().unwrap_or(kind);
     let is_hidden = !verdict.has_failure(&kind);
     if is_hidden && !hidden_kinds(evidence, launcher).contains(&kind) {
@@ -162,7 +182,7 @@ pub fn shrink(
         is_hidden,
         first_seed: evidence.test.seed,
         runs: 0,
-        replaces_result: options.output.is_file(),
+        replaces_result: options.output.path().metadata().is_ok_and(|file| file.len() > 0),
         best: original.clone(),
         example: None,
         failed: FailedRuns::default(),
@@ -206,7 +226,7 @@ pub fn shrink(
         None => {}
     }
     let seed = shrinker.example.as_ref().unwrap_or(evidence).test.seed;
-    let [command, portable_command] = [&options.output, Path::new("plan.json")]
+    let [command, portable_command] = [options.output.path(), Path::new("plan.json")]
         .map(|plan| shrinker.spec(&shrinker.best, plan, seed).command());
     let proof = shrinker.write_regression(score, coverage);
     let plan = shrinker.plan_json(&shrinker.best)?;
@@ -216,7 +236,7 @@ pub fn shrink(
             .control()
             .filter(|_| !original.plan.steps.is_empty()),
         proof: None,
-        bug_report: shrinker.save()?.then(|| options.output.with_extension("md")),
+        bug_report: shrinker.save()?.then(|| report_file.path().to_owned()),
         kind: shrinker.kind,
         original,
         best: shrinker.best,
@@ -227,10 +247,10 @@ pub fn shrink(
         kept,
         command,
     };
-    if let Some(file) = &shrunk.bug_report {
+    if shrunk.bug_report.is_some() {
         let example = shrunk.example.as_ref().unwrap_or(evidence);
         let text = bug_report::render(example, &shrunk.kind, &plan, &portable_command, &shrunk.rate());
-        replace_file(file, text.as_bytes())?;
+        report_file.write(bug_report::with_checksum(&text).as_bytes())?;
         events.note(format_args!(
             "to   {}, in {}",
             describe(&shrunk.best),
@@ -324,8 +344,9 @@ impl Shrinker<'_> {
         )
     }
 
-    fn write_plan(&self, path: &Path, case: &Case) -> Result<()> {
-        replace_file(path, self.plan_json(case)?.as_bytes())
+    fn write_plan(&self, file: &OutputFile, case: &Case) -> Result<()> {
+        file.write(self.plan_json(case)?.as_bytes())?;
+        Ok(())
     }
 
     /// Writes the best case to the output file, unless that would replace an earlier result by a case that never failed.
@@ -362,7 +383,7 @@ impl Shrinker<'_> {
         if let Some(images) = &self.images {
             file.set_crash_focus(images.for_regression());
         }
-        replace_file(&self.options.regression, file.to_text()?.as_bytes())?;
+        self.options.regression.write(file.to_text()?.as_bytes())?;
         let time_limit = Duration::from_millis(self.best.time_limit_ms);
         Ok(Some(Proof::new(
             rate,
@@ -378,10 +399,10 @@ impl Shrinker<'_> {
             for (index, case) in cases.iter().enumerate() {
                 let mut plan = self.options.output.clone();
                 if self.saved.as_ref() != Some(case) {
-                    plan = folder.path().join(format!("{index}.json"));
+                    plan = OutputFile::unnamed(folder.path().join(format!("{index}.json")), PLAN);
                     self.write_plan(&plan, case)?;
                 }
-                planned.push((*case, plan));
+                planned.push((*case, plan.path().to_owned()));
             }
             Ok((folder, planned))
         };

@@ -7,6 +7,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use perjury_results::{OutputFile, file_kinds};
 use perjury_simulator::ReplayCase;
 
 use crate::stored::serialize_case;
@@ -70,14 +71,9 @@ impl Regressions {
             "{}{SEPARATOR}{}.json",
             self.options_hash, case.setup.options.seed
         ));
-        let write = || {
-            fs::create_dir_all(&self.folder)?;
-            let partial = path.with_extension(format!("{}.tmp", std::process::id()));
-            fs::write(&partial, serialize_case(case).map_err(io::Error::other)?)?;
-            fs::rename(partial, &path)
-        };
-        match write() {
-            Ok(()) => format!(
+        let file = OutputFile::unnamed(&path, file_kinds::PLAN).creating_folder();
+        match serialize_case(case).and_then(|json| Ok(file.write(&json[..])?)) {
+            Ok(_) => format!(
                 "saved:  {}; commit it, and later hunts replay it first",
                 path.display()
             ),

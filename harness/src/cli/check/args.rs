@@ -8,13 +8,14 @@ use perjury_checker::formats::Keys;
 use perjury_checker::judging::results::Results;
 use perjury_checker::models::NilRead;
 use perjury_checker::quorum::Promise;
+use perjury_results::{OutputFile, file_kinds};
 use perjury_workloads::{Guarantee, Property};
 
 use super::mapping::MappingArgs;
 use super::memory;
 use super::transactions::TransactionCheck;
-use crate::cli::CommandError;
 use crate::cli::parse::duration;
+use crate::cli::{CommandError, outputs};
 
 /// The options of `check`.
 #[derive(Clone, Debug, Args)]
@@ -73,8 +74,8 @@ pub struct CheckArgs {
     #[arg(long, value_name = "DIR")]
     pub store: Option<PathBuf>,
     /// Write an HTML report to this file.
-    #[arg(long, value_name = "FILE")]
-    pub report: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = outputs::file(file_kinds::REPORT))]
+    pub report: Option<OutputFile>,
     /// Print a legal order for a valid history. The order is given per key and verified against the model's definition.
     /// Violations are explained with or without this option.
     #[arg(long, env = "PERJURY_WITNESS")]

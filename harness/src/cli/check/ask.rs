@@ -48,7 +48,7 @@ impl CheckSettings<'_> {
         let text = self.mapping.to_toml(context, questions.as_deref());
         let mut advice = problem.map(|_| mapping::advice(context)).unwrap_or_default();
         let path = match &self.args.mapping.save_mapping {
-            Some(path) => mapping::save(path, &text).map(|()| Ok(path.clone()))?,
+            Some(file) => file.write(text.as_bytes()).map(|_| Ok(file.path().to_owned()))?,
             None if questions.is_some() => mapping::save_temporarily(&text),
             None => return Ok(advice),
         };

@@ -1,17 +1,20 @@
 //! The options that describe a history's layout, their file, and the advice for a history that needs them.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser};
 use perjury_checker::formats::{FileFormat, FormatError, OwnOperation, ReadContext, ReadOptions};
 use perjury_checker::words::abridge;
+use perjury_results::OutputFile;
+use perjury_results::file_kinds::{FileKind, head};
 use serde::Deserialize;
 
 use super::args::{CheckArgs, KeysArg, NilReadArg, ResultsArg};
 use super::questionnaire::{caveat, comment, position};
 use super::{own_model, printable};
-use crate::cli::CommandError;
 use crate::cli::repeat::shell_quote;
+use crate::cli::{CommandError, outputs};
 
 #[derive(Clone, Debug, Args)]
 pub struct MappingArgs {
@@ -24,8 +27,8 @@ pub struct MappingArgs {
     #[arg(long, value_name = "FILE")]
     mapping: Option<PathBuf>,
     /// Write the mapping to this file. It has the options that were given, the fields that were inferred, and any open questions.
-    #[arg(long, value_name = "FILE")]
-    pub save_mapping: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = outputs::file(MAPPING))]
+    pub save_mapping: Option<OutputFile>,
 }
 
 #[derive(Clone, Debug, Default, Args, Deserialize)]
@@ -124,7 +127,7 @@ pub fn read_saved(args: &mut CheckArgs) -> Result<(), CommandError> {
         .mapping
         .save_mapping
         .as_ref()
-        .is_some_and(|other| other.parent() == Some(folder));
+        .is_some_and(|other| other.path().parent() == Some(folder));
     for (line, answer) in args.mapping.saved.options.iter_mut().zip(&mut answers) {
         if let (Some(model), None) = (&mut answer.model, &args.model) {
             let found = locate_model(model, folder).map_err(|why| invalid(path, &why))?;
@@ -297,18 +300,14 @@ impl Mapping {
     }
 }
 
-pub fn save(path: &Path, text: &str) -> Result<(), CommandError> {
-    // `--save-mapping *.json` would otherwise replace a history.
-    if path.is_file()
-        && !std::fs::read_to_string(path).is_ok_and(|text| toml::from_str::<Mapping>(&text).is_ok())
-    {
-        return Err(CommandError::Usage(format!(
-            "--save-mapping: {} exists and is not a mapping",
-            printable(path)
-        )));
-    }
-    std::fs::write(path, text).map_err(|error| invalid(path, &error.to_string()))
-}
+const MAPPING: FileKind = FileKind {
+    name: "a mapping",
+    recognizes: |path| {
+        // Any text whose lines all begin with `#` is valid TOML.
+        let table = head(path).parse::<toml::Table>();
+        table.is_ok_and(|table| !table.is_empty() && table.try_into::<Mapping>().is_ok())
+    },
+};
 
 /// Writes a mapping that nobody asked for. The history's directory may be read-only, or hold only histories.
 pub fn save_temporarily(text: &str) -> std::io::Result<PathBuf> {
@@ -316,7 +315,7 @@ pub fn save_temporarily(text: &str) -> std::io::Result<PathBuf> {
         .prefix("perjury-mapping-")
         .suffix(".toml")
         .tempfile()?;
-    std::fs::write(&file, text)?;
+    file.as_file().write_all(text.as_bytes())?;
     Ok(file.keep()?.1)
 }
 

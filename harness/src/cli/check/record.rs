@@ -63,11 +63,13 @@ pub fn store_result(
     }
     .with_client_names();
     ci::publish_run(&evidence);
-    if let Some(path) = &args.report {
-        let harness_error = |why: String| CommandError::Harness(format!("{}: {why}", path.display()));
-        let page = report::render(&evidence).map_err(|error| harness_error(error.to_string()))?;
-        std::fs::write(path, page).map_err(|error| harness_error(error.to_string()))?;
-        say!("report: {}", printable(path));
+    if let Some(file) = &args.report {
+        file.write(
+            report::render(&evidence)
+                .map_err(CommandError::harness)?
+                .as_bytes(),
+        )?;
+        say!("report: {}", printable(file.path()));
     }
     if let Some(store) = &args.store {
         let (folder, _) = perjury_engine::store_history(

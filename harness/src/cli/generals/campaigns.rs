@@ -147,7 +147,7 @@ pub fn matrix_command(args: &MatrixArgs, protocol: &'static Protocol) -> Outcome
     }
     let note = format!("undetected mutants: {missed}");
     say!("{note}");
-    write_page(args.page.as_deref(), &HEADS, rows, note)?;
+    write_page(args.page.as_ref(), &HEADS, rows, note)?;
     Ok(if accused {
         exit::VIOLATION
     } else if is_interrupted() {

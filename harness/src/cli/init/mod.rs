@@ -1,13 +1,19 @@
 //! `perjury init`: writes a system file to start from.
 
-use std::fs::File;
 use std::io::Write;
-use std::path::Path;
 
+use perjury_results::OutputFile;
+use perjury_results::file_kinds::FileKind;
 use perjury_runner::exit;
 
 use super::repeat::program_invocation;
 use super::{CommandError, Outcome};
+
+/// The files are there to be edited, so none is ever replaced.
+const TEMPLATE: FileKind = FileKind {
+    name: "replaced by `perjury init`",
+    recognizes: |_| false,
+};
 
 /// The options of `init`.
 #[derive(Debug, clap::Args)]
@@ -83,18 +89,11 @@ pub fn init_command(args: &InitArgs) -> Outcome {
         Protocol::Embedded => files.push(("host.py", include_str!("host.py").to_owned())),
         _ => {}
     }
-    if let Some((path, _)) = files
-        .iter()
-        .find(|(path, _)| Path::new(path).symlink_metadata().is_ok())
-    {
-        return Err(CommandError::Usage(format!(
-            "{path} already exists, so nothing was written\nhint: move it away, or use another folder"
-        )));
+    for (path, _) in &files {
+        OutputFile::unnamed(*path, TEMPLATE).check(&[])?;
     }
     for (path, text) in &files {
-        File::create_new(path)
-            .and_then(|mut file| file.write_all(text.as_bytes()))
-            .map_err(|error| CommandError::Harness(format!("cannot write {path}: {error}")))?;
+        OutputFile::unnamed(*path, TEMPLATE).write(text.as_bytes())?;
         writeln!(out, "wrote {path}")?;
     }
     let edit = match args.protocol {

@@ -1,11 +1,11 @@
 //! The matrix on real processes. Each run is a child process.
 
 use std::io::Write;
-use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use perjury_engine::{Bundled, Target, TestSpec};
+use perjury_results::OutputFile;
 use perjury_results::{RunOutcome, TestRecord, VerdictRecord};
 use perjury_runner::exit;
 use perjury_search::Launcher;
@@ -98,9 +98,7 @@ pub fn hunt(args: &MatrixArgs, mutants: &[&'static MutantInfo], first: u64) -> O
     if let Some(writer) = &mut writer {
         rows.iter().for_each(|row| writer.append(row));
     }
-    shards::finish(writer, &|| {
-        print_conclusion(&rows, args.json, args.page.as_deref())
-    })
+    shards::finish(writer, &|| print_conclusion(&rows, args.json, args.page.as_ref()))
 }
 
 /// Prints the rows of all shards as one table.
@@ -109,11 +107,11 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
         .into_records()
         .map(|record| Ok(record?.1))
         .collect::<Result<Vec<MutantRow>, CommandError>>()?;
-    print_conclusion(&rows, args.json, args.page.as_deref())
+    print_conclusion(&rows, args.json, args.page.as_ref())
 }
 
 /// Prints the table and chooses the exit code.
-fn print_conclusion(rows: &[MutantRow], json: bool, page: Option<&Path>) -> Outcome {
+fn print_conclusion(rows: &[MutantRow], json: bool, page: Option<&OutputFile>) -> Outcome {
     print_rows(rows, json, page)?;
     if is_interrupted() {
         return Ok(exit::INTERRUPTED);
@@ -233,7 +231,7 @@ const HEADS: [&str; 7] = [
 ];
 
 /// A table in Markdown, or an object a line; and a page, if one is wanted.
-fn print_rows(rows: &[MutantRow], json: bool, page: Option<&Path>) -> Result<(), CommandError> {
+fn print_rows(rows: &[MutantRow], json: bool, page: Option<&OutputFile>) -> Result<(), CommandError> {
     let mut out = crate::cli::stdout::lock();
     if json {
         for row in rows {

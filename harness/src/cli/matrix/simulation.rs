@@ -1,10 +1,10 @@
 //! The matrix in simulation: each hunt runs seeds until one fails.
 
 use std::io::Write;
-use std::path::Path;
 use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
+use perjury_results::OutputFile;
 use perjury_results::plural;
 use perjury_runner::{Options, exit};
 use perjury_simulator::{FirstFailure, Matrix, MatrixRow, Setup, ViolationKind};
@@ -64,7 +64,7 @@ pub fn hunt(args: &MatrixArgs, systems: &[&System], mutants: &[&'static MutantIn
         rows.extend(hunted.map_err(|error| CommandError::Usage(error.to_string()))?);
         printed?;
     }
-    shards::finish(writer, &|| print_conclusion(&rows, args.page.as_deref()))
+    shards::finish(writer, &|| print_conclusion(&rows, args.page.as_ref()))
 }
 
 /// Prints the rows of all shards as one table.
@@ -80,11 +80,11 @@ pub fn merge(args: &MergeArgs, shards: ShardSet) -> Outcome {
     for row in &rows {
         print_row(&mut out, row, args.json)?;
     }
-    print_conclusion(&rows, args.page.as_deref())
+    print_conclusion(&rows, args.page.as_ref())
 }
 
 /// Prints the summary, writes the page, and chooses the exit code.
-fn print_conclusion(rows: &[MatrixRow], page: Option<&Path>) -> Outcome {
+fn print_conclusion(rows: &[MatrixRow], page: Option<&OutputFile>) -> Outcome {
     let (correct, mutated): (Vec<&MatrixRow>, Vec<&MatrixRow>) =
         rows.iter().partition(|row| row.mutant.is_none());
     let summary = describe_summary(&mutated);

@@ -3,15 +3,15 @@
 mod picture;
 
 use std::io::Write;
-use std::path::PathBuf;
 use std::thread;
 
 use clap::Args;
 use perjury_mining::{CONFIRMATIONS, Network, formula, punctual_race, race};
 use perjury_nemesis::stream;
+use perjury_results::OutputFile;
 use perjury_runner::exit;
 
-use super::{CommandError, Outcome, repeat};
+use super::{CommandError, Outcome, outputs, repeat};
 
 /// A measurement that is further than this from what it should be is no accident.
 const MAX_DEVIATIONS: f64 = 5.0;
@@ -43,8 +43,8 @@ pub struct ProofOfWorkArgs {
     #[arg(long, env = "PERJURY_SEED")]
     pub seed: Option<u64>,
     /// Write an SVG chart to this file.
-    #[arg(long, env = "PERJURY_PICTURE", value_name = "FILE")]
-    pub picture: Option<PathBuf>,
+    #[arg(long, env = "PERJURY_PICTURE", value_name = "FILE", value_parser = outputs::file(picture::KIND))]
+    pub picture: Option<OutputFile>,
     /// Print one JSON object.
     #[arg(long, env = "PERJURY_JSON")]
     pub json: bool,
@@ -123,9 +123,8 @@ pub fn proof_of_work(args: &ProofOfWorkArgs) -> Outcome {
         joined.collect::<Result<_, _>>()
     })
     .map_err(|_| CommandError::Harness("a measurement panicked".to_owned()))?;
-    if let Some(path) = &args.picture {
-        std::fs::write(path, picture::draw(&all))
-            .map_err(|error| CommandError::Harness(format!("cannot write {}: {error}", path.display())))?;
+    if let Some(file) = &args.picture {
+        file.write(picture::draw(&all).as_bytes())?;
     }
     let furthest = |row: fn(&Measurement) -> Chances, formula: fn(f64, u32) -> f64| {
         let off = all

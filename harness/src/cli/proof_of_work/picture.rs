@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use perjury_mining::{CONFIRMATIONS, formula};
+use perjury_results::file_kinds::{FileKind, head};
 
 use super::{Chances, Measurement};
 
@@ -40,11 +41,21 @@ fn visible_points(chances: Chances) -> impl Iterator<Item = (f64, f64)> {
     seen.map(|(confirmations, chance)| (x(confirmations), y(chance)))
 }
 
+const LABEL: &str = "Probability of a double spend, by confirmations and the attacker's share";
+
+pub(super) const KIND: FileKind = FileKind {
+    name: "a chart from `perjury proof-of-work`",
+    recognizes: |path| {
+        let text = head(path);
+        text.starts_with("<svg ") && text.lines().next().is_some_and(|tag| tag.contains(LABEL))
+    },
+};
+
 /// The picture, as SVG.
 pub(super) fn draw(all: &[Measurement]) -> String {
     let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" aria-label=\"Probability \
-         of a double spend, by confirmations and the attacker's share\">\n<style>{STYLE}</style>\n"
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" aria-label=\"{LABEL}\">\
+         \n<style>{STYLE}</style>\n"
     );
     // Nothing can go wrong where a string is written to.
     let _ = draw_frame(&mut svg, all.iter().any(|measured| measured.disturbed.is_some()));

@@ -10,6 +10,8 @@ use std::io::{self, BufRead, BufReader, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use perjury_results::OutputFile;
+use perjury_results::file_kinds::{FileKind, head};
 use perjury_simulator::Shard;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -26,6 +28,15 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Records read at a time. Files are closed in between, since there may be more shards than descriptors.
 const BATCH: usize = 64;
+
+const SHARD: FileKind = FileKind {
+    name: "the result of a shard",
+    recognizes: |path| {
+        let text = head(path);
+        let first = text.lines().next();
+        first.is_none_or(|line| serde_json::from_str::<Header>(line).is_ok())
+    },
+};
 
 /// The command that a shard belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,12 +105,11 @@ impl ShardWriter {
             shard,
             options,
         };
+        let line = serde_json::to_string(&header).map_err(CommandError::harness)? + "\n";
         // A scheduler may start a task twice; the earlier one then writes on into a file without a name.
-        let _ = std::fs::remove_file(&path);
-        let file = std::fs::create_dir_all(&folder)
-            .and_then(|()| File::create(&path))
-            .and_then(|file| write_line(&file, &header).map(|()| file))
-            .map_err(|error| CommandError::Harness(format!("{}: {error}", path.display())))?;
+        let file = OutputFile::unnamed(&path, SHARD)
+            .creating_folder()
+            .write(line.as_bytes())?;
         Ok(ShardWriter {
             path,
             file,

@@ -8,11 +8,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 use perjury_engine::TestSpec;
+use perjury_results::{OutputFile, file_kinds};
 use perjury_runner::exit;
 use perjury_simulator::Shard;
 
 use super::store::StoreArg;
-use super::{CommandError, Outcome, repeat};
+use super::{CommandError, Outcome, outputs, repeat};
 pub use file::{ShardKind, ShardWriter};
 pub use set::ShardSet;
 
@@ -115,8 +116,8 @@ pub struct MergeArgs {
     #[arg(value_name = "PATH")]
     pub paths: Vec<PathBuf>,
     /// Also write a matrix to this HTML file.
-    #[arg(long, value_name = "FILE")]
-    pub page: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = outputs::file(file_kinds::MATRIX))]
+    pub page: Option<OutputFile>,
     /// Where failed runs are stored.
     #[command(flatten)]
     pub store: StoreArg,

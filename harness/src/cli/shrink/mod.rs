@@ -6,7 +6,11 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use perjury_results::{DecisiveRecord, LikelihoodRecord, MomentRecord, RunFolder, SCHEMA, plural};
+use clap::builder::TypedValueParser;
+use perjury_results::file_kinds::{PLAN, REGRESSION};
+use perjury_results::{
+    DecisiveRecord, LikelihoodRecord, MomentRecord, OutputFile, RunFolder, SCHEMA, plural,
+};
 use perjury_runner::exit;
 use perjury_simulator::{ExpectedOutcome, Likelihood, LikelihoodOptions, ReplayCase, RunSize, ShrinkBudget};
 
@@ -14,7 +18,7 @@ use super::interrupt::{InterruptGuard, is_interrupted};
 use super::parse::{seconds_or_duration, setting};
 use super::run_file::RunSource;
 use super::store::StoreArg;
-use super::{CommandError, Outcome, ignored, run_file};
+use super::{CommandError, Outcome, ignored, outputs, run_file};
 
 /// The options of `shrink`.
 #[derive(Debug, clap::Args)]
@@ -23,12 +27,12 @@ pub struct ShrinkArgs {
     #[arg(default_value = "latest")]
     pub run: String,
     /// Output file. Default: shrunk.json next to the run. For real processes, a bug report is written beside it, as .md.
-    #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE")]
-    pub output: Option<PathBuf>,
+    #[arg(long, short, env = "PERJURY_OUTPUT", value_name = "FILE", value_parser = outputs::file(PLAN))]
+    pub output: Option<OutputFile>,
     /// File to write for `regress`. Only for real processes. Default: regression.json next to the run, or NAME.regression.json with
     /// --output NAME.json.
-    #[arg(long, value_name = "FILE")]
-    pub regression: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = outputs::file(REGRESSION).map(OutputFile::creating_folder))]
+    pub regression: Option<OutputFile>,
     /// The kind of failure to preserve, if the run has several (real processes only). Default: that of its headline.
     #[arg(long)]
     pub kind: Option<String>,
@@ -118,6 +122,9 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
         ));
     }
     let (case, path) = run_file::find_simulated(&args.store, &args.run)?;
+    let default = || OutputFile::unnamed(path.with_file_name("shrunk.json"), PLAN);
+    let file = args.output.clone().unwrap_or_else(default);
+    file.check(&[&path])?;
     let _armed = InterruptGuard::new(|| say!("interrupted: keeping the smallest run found so far"))?;
     let effort = ShrinkBudget {
         noises: args.noises,
@@ -152,13 +159,13 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
     };
     let outcome = perjury_simulator::run(&small.setup, &small.run_options()).map_err(usage_error)?;
     small.expected = Some(ExpectedOutcome::of(&outcome));
-    let output = args
-        .output
-        .clone()
-        .unwrap_or_else(|| path.with_file_name("shrunk.json"));
-    run_file::write(&output, &small)?;
+    file.write(&perjury_node::testing::serialize_case(&small)?[..])?;
+    let output = file.path();
     say!("from {}", describe_size(&shrunk.before));
     say!("to   {}, in {} runs", describe_size(&shrunk.size), shrunk.runs);
+    if file.is_stdout() && !args.json {
+        return Ok(exit::VALID);
+    }
     let mut out = super::stdout::lock();
     if args.json {
         let size = |size: &RunSize| {
@@ -185,7 +192,7 @@ pub fn shrink(args: &ShrinkArgs) -> Outcome {
             writeln!(out, "{sentence}")?;
         }
         writeln!(out, "written to {}", output.display())?;
-        writeln!(out, "rerun: {}", run_file::replay_command(&output))?;
+        writeln!(out, "rerun: {}", run_file::replay_command(output))?;
     }
     Ok(exit::VALID)
 }

@@ -1,14 +1,14 @@
 //! `perjury shrink` for a run on real processes: its options and output.
 
 use std::io::Write;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use perjury_checker::words::sanitize_lines;
 use perjury_engine::repeat::{program_invocation, shell_quote};
 use perjury_engine::{Event, Events, Rerun};
 use perjury_external::{credentials, systems};
-use perjury_results::{Evidence, RunFolder, bug_report, plural};
+use perjury_results::file_kinds::{PLAN, REGRESSION};
+use perjury_results::{Evidence, OutputFile, RunFolder, bug_report, plural};
 use perjury_runner::exit;
 use perjury_search::shrink::{self, Case, Options, Shrunk};
 use perjury_search::{Launcher, default_jobs, regression};
@@ -34,8 +34,8 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
     let output = args
         .output
         .clone()
-        .unwrap_or_else(|| folder.path().join(shrink::PLAN_FILE));
-    if output.with_extension("md") == output {
+        .unwrap_or_else(|| OutputFile::unnamed(folder.path().join(shrink::PLAN_FILE), PLAN));
+    if output.path().with_extension("md") == output.path() {
         return Err(CommandError::Usage(
             "--output names the plan, which is JSON; the bug report goes beside it, as .md".to_owned(),
         ));
@@ -52,7 +52,7 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
         base = credentials::redact_spec(&base, system_file);
     }
     let options = Options {
-        regression: regression_path(args, folder, &output)?,
+        regression: regression_file(args, folder)?,
         base,
         kind: args.kind.clone(),
         credentials: args.settings.clone(),
@@ -80,24 +80,22 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
     Ok(if lacks_file { exit::UNKNOWN } else { code })
 }
 
-/// Where the regression file goes. Its folder is created now, so that a mistake shows before the search.
-fn regression_path(args: &ShrinkArgs, run: &RunFolder, output: &Path) -> Result<PathBuf, CommandError> {
-    let path = match (&args.regression, &args.output) {
-        (Some(path), _) => path.clone(),
-        (None, Some(_)) => output.with_extension(regression::DEFAULT_FILE),
+fn regression_file(args: &ShrinkArgs, run: &RunFolder) -> Result<OutputFile, CommandError> {
+    let default = match (&args.regression, &args.output) {
+        // `regress` finds the files of a folder by that extension.
+        (Some(file), _)
+            if file
+                .path()
+                .extension()
+                .is_none_or(|extension| extension != "json") =>
+        {
+            return Err(CommandError::usage("--regression must name a .json file"));
+        }
+        (Some(file), _) => return Ok(file.clone()),
+        (None, Some(output)) => output.path().with_extension(regression::DEFAULT_FILE),
         (None, None) => run.path().join(regression::DEFAULT_FILE),
     };
-    let is_json = path.extension().is_some_and(|extension| extension == "json");
-    if !is_json || path.is_dir() || std::path::absolute(&path)? == std::path::absolute(output)? {
-        return Err(CommandError::usage(
-            "--regression must name a .json file other than that of --output",
-        ));
-    }
-    if let Some(folder) = args.regression.as_deref().and_then(Path::parent) {
-        std::fs::create_dir_all(folder)
-            .map_err(|error| CommandError::Usage(format!("{}: {error}", folder.display())))?;
-    }
-    Ok(path)
+    Ok(OutputFile::unnamed(default, REGRESSION))
 }
 
 /// Prints the result, and returns the exit code.
@@ -111,7 +109,7 @@ fn report(shrunk: &Shrunk, original: &Evidence, options: &Options, as_json: bool
         command,
         ..
     } = shrunk;
-    let (mut out, plan) = (stdout::lock(), &options.output);
+    let (mut out, plan) = (stdout::lock(), options.output.path());
     let Some(text_file) = &shrunk.bug_report else {
         say!(
             "the failure did not recur; the earlier result in {} is unchanged",
@@ -135,7 +133,7 @@ fn report(shrunk: &Shrunk, original: &Evidence, options: &Options, as_json: bool
             "property": kind, "before": size(&shrunk.original), "after": size(&shrunk.best), "runs": runs,
             "reproduced": hits, "tries": tries, "file": plan, "bug_report": text_file,
             "folder": kept.as_ref().map(RunFolder::path), "again": command,
-            "regression": shrunk.proof.map(|_| &options.regression),
+            "regression": shrunk.proof.map(|_| options.regression.path()),
         });
         writeln!(out, "{json}")?;
     } else {
@@ -167,7 +165,7 @@ fn report(shrunk: &Shrunk, original: &Evidence, options: &Options, as_json: bool
         );
         lines.push(format!("rerun: {command}"));
         if let Some(proof) = shrunk.proof {
-            let file = options.regression.display().to_string();
+            let file = options.regression.path().display().to_string();
             lines.push(format!("regression file: {file}"));
             lines.push(format!(
                 "prove a fix in {} (about {}): {} {}",
