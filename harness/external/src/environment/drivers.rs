@@ -7,7 +7,7 @@ use std::sync::Arc;
 use perjury_clients::message::{LEADER, Request};
 use perjury_clients::protocol::secrets::Secrets;
 use perjury_core::words::sanitize;
-use perjury_engine::StartError;
+use perjury_engine::{Events, StartError};
 use perjury_inject::host::guard::Guard;
 use perjury_inject::net::Net;
 use perjury_inject::subprocess;
@@ -16,13 +16,13 @@ use perjury_runner::HarnessErrorKind;
 use perjury_runtime::mpsc::Sender;
 use perjury_system_file::{SystemFile, split_command};
 
+use super::addresses::OwnAddresses;
 use super::inspection::OutputState;
 use super::logs::Log;
 use super::responses::{self, FormLog, Kills};
-use super::{LoopEvent, addresses};
+use super::{LoopEvent, addresses_by_node};
 use crate::driver::{Driver, DriverConfig, DriverOutput, EmbeddedDriver, Hello, SendRequest};
 use crate::layout::Layout;
-use crate::running;
 
 /// What starting them needs.
 pub(super) struct DriverLaunch<'a> {
@@ -37,6 +37,8 @@ pub(super) struct DriverLaunch<'a> {
     pub secrets: &'a Arc<Secrets>,
     pub kills: &'a Kills,
     pub events: &'a Sender<LoopEvent>,
+    pub own_addresses: OwnAddresses,
+    pub progress: &'a Events,
 }
 
 pub(super) struct Drivers {
@@ -46,7 +48,7 @@ pub(super) struct Drivers {
     /// Those of the built-in driver and of the user's.
     logs: [Log; 2],
     pub forms: FormLog,
-    run_id: Option<u32>,
+    pub own_addresses: OwnAddresses,
 }
 
 impl Drivers {
@@ -66,12 +68,14 @@ impl Drivers {
             secrets,
             kills,
             events,
+            own_addresses,
+            progress,
         } = launch;
         let cannot = |what: &str, error: std::io::Error| StartError::new(format!("{what}: {error}"));
         let failed = |why: String| StartError::new(secrets.redact(&why));
         let hello = Hello {
             hello: 1,
-            nodes: addresses(layout, |address| address.direct.to_string()),
+            nodes: addresses_by_node(layout, |address| address.direct.to_string()),
             workload: workload.to_owned(),
             system_file: None,
         };
@@ -84,7 +88,7 @@ impl Drivers {
                     DriverOutput::Answer(mut response) => {
                         forms.record(&mut response);
                         for secret in response.details.iter().flat_map(|details| &details.secrets) {
-                            secrets.add_session(secret);
+                            secrets.add_reported(secret);
                         }
                         LoopEvent::Answered(responses::screen(response, &secrets, &kills))
                     }
@@ -92,6 +96,11 @@ impl Drivers {
                         what,
                         kind: HarnessErrorKind::DriverFailed,
                         why: secrets.redact(&why),
+                    },
+                    DriverOutput::OverLimit(why) => LoopEvent::Silent {
+                        what,
+                        kind: HarnessErrorKind::OverLimit,
+                        why,
                     },
                 };
                 // Sending fails only if the run is over.
@@ -117,6 +126,7 @@ impl Drivers {
             built_in,
             &built_in_hello,
             &mut logs[0],
+            progress,
             on_output("the built-in driver"),
         )
         .map_err(|error| error.reword(|why| secrets.redact(&format!("the built-in driver: {why}"))))?;
@@ -133,7 +143,14 @@ impl Drivers {
                 output
                     .prepare_driver(&mut command, system_file, layout.root())
                     .map_err(|error| cannot("cannot start the driver", error))?;
-                let driver = start_driver(net, command, &hello, &mut logs[1], on_output("the driver"));
+                let driver = start_driver(
+                    net,
+                    command,
+                    &hello,
+                    &mut logs[1],
+                    progress,
+                    on_output("the driver"),
+                );
                 let driver = driver
                     .map_err(|error| error.reword(|why| secrets.redact(&format!("the driver: {why}"))))?;
                 if let Some((id, guard)) = driver.id().zip(guard) {
@@ -150,7 +167,7 @@ impl Drivers {
             built_in,
             logs,
             forms,
-            run_id: layout.run_id,
+            own_addresses,
         })
     }
 
@@ -173,19 +190,10 @@ impl Drivers {
         self.logs[usize::from(self.user.is_some())].last_lines()
     }
 
-    /// A request with the key that the system gets.
-    pub fn scoped(&self, request: Request) -> Request {
-        match self.run_id {
-            Some(id) => Request {
-                key: running::scope_key(&request.key, id),
-                ..request
-            },
-            None => request,
-        }
-    }
-
     pub fn send(&mut self, request: Request) {
-        let request = self.scoped(request);
+        if self.own_addresses.check().is_err() {
+            return;
+        }
         // If the driver does not accept the request, the operation times out and is indeterminate.
         let _ = match &mut self.embedded {
             Some(send) => send(request),
@@ -220,13 +228,14 @@ fn start_driver(
     mut command: Command,
     hello: &Hello,
     log: &mut Log,
+    progress: &Events,
     on_output: impl Fn(DriverOutput) + Send + 'static,
 ) -> Result<Driver, StartError> {
     command.stderr(
         log.open()
             .map_err(|error| StartError::new(format!("cannot open its log: {error}")))?,
     );
-    Driver::start(net, command, hello, on_output).map_err(|error| match log.last_lines() {
+    Driver::start(net, command, hello, progress, on_output).map_err(|error| match log.last_lines() {
         last if last.is_empty() => error,
         last => error.reword(|why| format!("{why}\nits last output:\n{last}")),
     })
