@@ -137,6 +137,12 @@ impl<'a> Naming<'a> {
                 continue;
             }
             for (variant, request) in first.variants().enumerate() {
+                if self.is_built_in(f, "txn") && !self.has_run_id(request) {
+                    let what = "`txn` needs {{ run_id }} outside its headers\nhint: put it into the path, or into the name of the table";
+                    return Err(self
+                        .system_file
+                        .problem_at(Some(request.text.line), what.to_owned()));
+                }
                 let (place, names) = self.best_names(f, request);
                 match (place, self.read_argument(f)) {
                     (Some(Place::Address), _) => {}
@@ -152,6 +158,16 @@ impl<'a> Naming<'a> {
             }
         }
         Ok(reads)
+    }
+
+    /// A transaction needs this besides a name, which its keys provide.
+    fn has_run_id(&self, request: &RequestTemplate) -> bool {
+        let texts = request
+            .steps()
+            .flat_map(|step| step.form.iter().map(|(_, text)| text).chain([&step.text]));
+        texts
+            .chain(&self.system_file.clients.url)
+            .any(|text| text.template.uses(RUN_ID))
     }
 
     fn refusal(&self, f: &str, request: &RequestTemplate) -> Problem {
@@ -406,8 +422,9 @@ mod tests {
                 "no write",
             ),
             ("dequeue = 'POST /jobs/pop?test={{ key }}'", "no dequeue"),
-            ("txn = 'POST / {{ steps|tojson }}'", "txn"),
-            ("txn = 'POST /7 {{ steps|length }}'", "no txn"),
+            ("txn = 'POST / {{ steps|tojson }}'", "no txn"),
+            ("txn = 'POST /?test={{ run_id }} {{ steps|tojson }}'", "txn"),
+            ("txn = 'POST /7?test={{ run_id }} {{ steps|length }}'", "no txn"),
             ("create = 'PUT /7'\nread = 'GET /{{ key }}'", "no create"),
             (
                 "create = { request = 'GET /newest', keep.id = 'text' }\nread = 'GET /{{ id }}'",

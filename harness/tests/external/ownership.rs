@@ -100,7 +100,7 @@ fn a_server_that_replaces_a_node_is_no_violation(sandbox: &Sandbox) {
         &format!("url = 'http://127.0.0.1:{port}'\n{REGISTER}"),
     );
     sandbox.expect(TEST, 0, &[]);
-    let test = sandbox.start(&format!("{TEST} -t 20s --nemesis swap --interval 1s"));
+    let test = sandbox.start(&TEST.replace("-t 2s", "-t 20s --nemesis swap --interval 1s"));
     let test = test.until(|_| sandbox.path("stopped").exists());
     let _server = start_server(sandbox, &port);
     test.wait().expect(HARNESS, &["but Perjury did not start it"]);
@@ -180,7 +180,7 @@ fn own_objects_are_tested(sandbox: &Sandbox) {
     describe_service(
         sandbox,
         &port,
-        "txn = ['POST /txn {{ steps|tojson }}', 'json[0] if json|length == 1 else json']",
+        "txn = ['POST /txn?test={{ run_id }} {{ steps|tojson }}', 'json[0] if json|length == 1 else json']",
     );
     sandbox.expect(&format!("{TEST} -w bank"), 0, &[]);
     let requests = server.outcome().stdout;

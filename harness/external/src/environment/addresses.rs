@@ -103,7 +103,7 @@ impl OwnAddresses {
             && let Some((address, owner)) = self.listeners.find_foreign()
         {
             let problem = format!(
-                "{owner} listens at {address}, but Perjury did not start it, and sends it no requests\n\
+                "{owner} listens at {address}, but Perjury did not start it\n\
                  hint: stop it, or choose another port; for nodes in containers, use `exec`"
             );
             // Sending fails only if the run is over.
@@ -119,7 +119,7 @@ fn require_unused(address: &str, accepts: impl Fn() -> bool) -> Result<(), Strin
     while accepts() {
         if began.elapsed() >= CLOSE_LIMIT {
             return Err(format!(
-                "{address} is in use before any node has started, and the test would write to that server\n\
+                "{address} is in use by another server\n\
                  hint: stop it, or choose another address; {RUNNING_HINT}"
             ));
         }
