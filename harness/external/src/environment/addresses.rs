@@ -94,7 +94,7 @@ impl OwnAddresses {
             .filter(|_| !self.unnamed.iter().any(accepts))
     }
 
-    /// Precedes every request.
+    /// Precedes every request, and the use of its response.
     ///
     /// # Errors
     /// If another server has taken an address. The event loop is notified too.

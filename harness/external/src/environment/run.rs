@@ -95,12 +95,20 @@ impl ExternalCluster {
         let version = self.query_late_version(finished);
         let earlier = self.programs.disk_log.conflicts(&self.secrets);
         let failpoints = self.programs.failpoints.hits();
+        let addresses = self.drivers.own_addresses.check();
         let (output, late_crashes) = self.stop_and_inspect();
         let at = finished.phases.last().map_or(0, |(_, at)| *at);
         let crashes = late_crashes
             .into_iter()
             .map(|(node, reason)| Failure::NodeDied { node, at, reason });
         finished.failures.extend(crashes);
+        if let Err(why) = addresses {
+            // A node that has lost its port can neither start nor serve.
+            finished.failures.clear();
+            let error = HarnessError::new(HarnessErrorKind::StartFailed, why);
+            finished.harness_errors.retain(|other| *other != error);
+            finished.harness_errors.insert(0, error);
+        }
         finished.incidents.append(&mut self.exits.allowed);
         finished.resends = self.calls.resends.counts;
         finished.resend_conflicts = self.calls.resends.conflicts();
@@ -432,6 +440,12 @@ impl Cluster for ExternalCluster {
         let Ok(event) = self.events.recv_timeout(wait) else {
             return false;
         };
+        // A request that was in flight may have reached another server. Without its response, it is indeterminate.
+        if matches!(&event, LoopEvent::Answered(response) if response.id < FIRST_QUERY_ID)
+            && self.drivers.own_addresses.check().is_err()
+        {
+            return true;
+        }
         let (check, mut reader) = self.old_data_check();
         if let LoopEvent::Answered(response) = &event
             && let Some(old) = check.on_response(&mut reader, response, inbox)
