@@ -35,7 +35,7 @@ setup = '''
 POST /second/@@/{{ $ }} a=@&b={{ $|urlencode }}
 POST /third <a b="@">@</a>'''
 from_setup.c = "json.t"
-renew_login = "POST /renewal {\"a\": \"\u0040@\", \"b\": \"{{ $ }}\"}"
+renew_login = "POST /renewal {\"a\": \"@\u0022, \"b\": \"{{ $ }}\"}"
 login = [
   { request = "POST /fourth?c=@", form = { a = "@", b = "{{ $ }}", c = ["@"] }, headers.D = "@", keep.d = "json.t" },
   "POST /fifth {\n\"a\": {\"b\": \"@\"},\n\"c\": \"{{ $ }}{{ d }}\"}",
@@ -141,7 +141,9 @@ fn no_marker_reaches_an_output(sandbox: &Sandbox) {
             .iter()
             .map(|(name, value)| format!(" --set {name}={value}")),
     );
-    let test = format!("test sets.toml --seed 1 -t 2s --rate 150 --request-timeout 5s --store out/runs{set}");
+    let test = format!(
+        "test sets.toml --seed 1 -t 2s --rate 150 --request-timeout 5s --recovery-limit 1s --store out/runs{set}"
+    );
     let outcomes = [
         sandbox.expect(&test, 1, &["--set s0=REDACTED"]),
         sandbox.expect("check out/runs/latest", 1, &[]),
