@@ -36,13 +36,17 @@ const ROUND_MS: u64 = 12_000;
 const FOLLOWER_DOWN: Range<u64> = 3..55;
 const OTHERS_DOWN: Range<u64> = 50..52;
 
-/// The kills of a main phase, each with its period in milliseconds.
-pub(crate) fn kills(time_limit_ms: u64, generator: &mut FaultGenerator) -> Vec<(Range<u64>, Fault)> {
+/// The kills of a main phase, each with its period in milliseconds. They end early once there are more than `max`.
+pub(crate) fn kills(
+    time_limit_ms: u64,
+    max: usize,
+    generator: &mut FaultGenerator,
+) -> Vec<(Range<u64>, Fault)> {
     let rounds = (time_limit_ms / ROUND_MS).max(1);
     let may_kill_all = generator.classes.is_empty() || generator.classes.contains(&TargetClass::All);
     let mut kills = Vec::new();
     for round in 0..rounds {
-        if kills.len() > crate::plan::MAX_FAULTS {
+        if kills.len() > max {
             break;
         }
         let at_ms = |percent| time_limit_ms / rounds * (100 * round + percent) / 100;

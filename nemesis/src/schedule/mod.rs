@@ -174,7 +174,11 @@ fn take_lagging_follower(
     {
         parts.remove(&FaultSort::Kill);
     }
-    let kills = lagging_follower::kills(options.time_limit_ms, &mut FaultGenerator::new(options, rng));
+    let kills = lagging_follower::kills(
+        options.time_limit_ms,
+        MAX_FAULTS,
+        &mut FaultGenerator::new(options, rng),
+    );
     let timed = kills.into_iter().map(|(period, fault)| TimedFault {
         from_ms: period.start,
         to_ms: period.end,
