@@ -5,6 +5,7 @@ macro_rules! say {
     ($($text:tt)*) => {{
         let text = perjury_checker::words::sanitize_lines(&format!($($text)*)) + "\n";
         let _ = std::io::Write::write_all(&mut std::io::stderr().lock(), text.as_bytes());
+        $crate::cli::heartbeat::note_output();
     }};
 }
 
@@ -21,6 +22,7 @@ mod explore;
 mod export;
 mod generals;
 mod generate;
+mod heartbeat;
 mod help;
 mod hunt;
 mod ignored;
@@ -34,6 +36,7 @@ mod maelstrom_args;
 mod matrix;
 mod merge;
 mod options;
+mod outputs;
 mod parse;
 mod play;
 mod probe;
@@ -102,6 +105,7 @@ fn dispatch() -> Outcome {
     {
         return child::main(store.into());
     }
+    heartbeat::start();
     let asks_for_short_help = std::env::args_os().any(|word| word == "-h");
     let asks_for_main_help = asks_for_short_help || std::env::args_os().any(|word| word == "--help");
     let mut command = options::configure(help::arrange(
@@ -145,6 +149,7 @@ fn dispatch() -> Outcome {
     if let Some((name, matches)) = matches.subcommand()
         && let Some(definition) = command.find_subcommand(name)
     {
+        outputs::check(definition, matches)?;
         ignored::record(definition, matches);
         name_system(&mut cli.command, matches)?;
         complete(&mut cli.command, matches);

@@ -1,15 +1,15 @@
 //! `perjury regress`: runs regression files against the current build.
 
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use perjury_engine::repeat::draw_seed;
-use perjury_results::RunOutcome;
 use perjury_results::regression::{RegressionResult, render_junit};
+use perjury_results::{OutputFile, RunOutcome, file_kinds};
 use perjury_runner::exit;
+use perjury_search::Launcher;
 use perjury_search::regression::{self, Regression};
-use perjury_search::{Launcher, replace_file};
 
 use super::child::Children;
 use super::interrupt::InterruptGuard;
@@ -50,6 +50,14 @@ pub struct RegressArgs {
 
 /// Runs every file, and exits with the worst of their codes.
 pub fn regress(args: &RegressArgs) -> Outcome {
+    let children = Children::new(args.check_limit);
+    let _armed = InterruptGuard::new({
+        let children = children.clone();
+        move || {
+            say!("interrupted: checking the current run so far");
+            children.interrupt();
+        }
+    })?;
     let mut files = Vec::new();
     for path in &args.paths {
         files.extend(regression::load(path, args.system.as_deref(), &args.settings)?);
@@ -61,14 +69,9 @@ pub fn regress(args: &RegressArgs) -> Outcome {
             super::systems::announce(&system_file)?;
         }
     }
-    let children = Children::new(args.check_limit);
-    let _armed = InterruptGuard::new({
-        let children = children.clone();
-        move || {
-            say!("interrupted: checking the current run so far");
-            children.interrupt();
-        }
-    })?;
+    let junit = args.store.dir.join(regression::TEST_NAME).join("junit.xml");
+    let junit = OutputFile::unnamed(junit, file_kinds::JUNIT).creating_folder();
+    junit.check(&[])?;
     let seed = args.seed.unwrap_or_else(draw_seed);
     say!("seeds from {seed}; to repeat these runs, add --seed {seed}");
     let events = listener::events(Detail::Quiet);
@@ -81,8 +84,8 @@ pub fn regress(args: &RegressArgs) -> Outcome {
     };
     let results: Vec<_> = files.iter().map(run).collect();
     let mut codes: Vec<u8> = results.iter().map(RegressionResult::exit_code).collect();
-    if let Err(error) = write_junit(&args.store.dir, &results) {
-        say!("error: cannot write junit.xml: {error}");
+    if let Err(error) = junit.write(render_junit(&results).as_bytes()) {
+        say!("error: {error}");
         codes.push(exit::HARNESS);
     }
     for result in results.iter().filter(|_| !args.json) {
@@ -106,10 +109,4 @@ fn publish(result: &RegressionResult, json: bool) -> Result<(), CommandError> {
         _ => print_verdict(folder, &evidence, OutputArgs { json, verbose: false })?,
     }
     Ok(())
-}
-
-fn write_junit(store: &Path, results: &[RegressionResult]) -> Result<(), CommandError> {
-    let folder = store.join(regression::TEST_NAME);
-    std::fs::create_dir_all(&folder)?;
-    replace_file(&folder.join("junit.xml"), render_junit(results).as_bytes())
 }

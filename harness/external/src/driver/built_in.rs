@@ -7,14 +7,18 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::limits;
 use super::routes::{Route, Routes};
 use crate::driver::{DriverConfig, Hello, Welcome};
 use crate::layout::Layout;
+use crate::running;
 use perjury_clients::client::{Logins, Session, TemplateClient};
 use perjury_clients::meaning::Forms;
 use perjury_clients::message::{Details, Mistake, Request, Response, SETUP};
 use perjury_clients::protocol::secrets::Secrets;
-use perjury_clients::protocol::{self, Connection, Consent, Destination, Exchange, Responder, Settings};
+use perjury_clients::protocol::{
+    self, Connection, Consent, Destination, Exchange, Responder, Settings, limit,
+};
 use perjury_clients::statements::Statements;
 use perjury_runtime::{mpsc, thread};
 use perjury_system_file::SystemFile;
@@ -57,13 +61,24 @@ struct DriverState {
     statements: Statements,
 }
 
+fn print_line(line: String) {
+    let mut out = io::stdout().lock();
+    // If the control node has closed this pipe, the driver's input ends too.
+    let _ = out.write_all((line + "\n").as_bytes()).and_then(|()| out.flush());
+}
+
+fn end_with(line: String) {
+    print_line(line);
+    std::process::exit(1)
+}
+
 /// Runs the driver until its input ends.
 pub fn main() -> ExitCode {
-    let write = Arc::new(|line: String| {
-        let mut out = io::stdout().lock();
-        // If the control node has closed this pipe, the driver's input ends too.
-        let _ = out.write_all((line + "\n").as_bytes()).and_then(|()| out.flush());
+    let write = Arc::new(|line: String| match limit::exceeded() {
+        Some(why) => end_with(format!("{}{why}", limits::REPORT)),
+        None => print_line(line),
     });
+    limits::watch(end_with);
     match serve(
         &mut io::stdin().lock().lines().map_while(Result::ok),
         write,
@@ -91,7 +106,7 @@ pub fn serve(
     let mut config = hello
         .system_file
         .ok_or("the built-in driver needs a system file; only perjury itself can start it")?;
-    let mut shared = Arc::new(prepare(&config, transport)?);
+    let mut shared = Arc::new(prepare(&config, transport, None)?);
     write_message(
         &write,
         &Welcome {
@@ -118,8 +133,13 @@ pub fn serve(
         if request.setup.len() >= config.layout.from_setup.len() && request.setup != config.layout.from_setup
         {
             config.layout.from_setup.clone_from(&request.setup);
-            shared = Arc::new(prepare(&config, transport)?);
+            shared = Arc::new(prepare(
+                &config,
+                transport,
+                Some(shared.settings.secrets.clone()),
+            )?);
         }
+        limit::allow_values(request.delivery.value_size);
         let client = clients.entry(request.client).or_insert_with(|| {
             let (orders, inbox) = mpsc::channel();
             let (forms, write) = (Arc::clone(&forms), Arc::clone(&write));
@@ -133,7 +153,12 @@ pub fn serve(
     Ok(())
 }
 
-fn prepare(config: &DriverConfig, transport: Transport) -> Result<DriverState, String> {
+/// Open connections keep adding to the `earlier` credentials.
+fn prepare(
+    config: &DriverConfig,
+    transport: Transport,
+    earlier: Option<Secrets>,
+) -> Result<DriverState, String> {
     let system_file = SystemFile::parse_cluster(&config.file, &config.folder, &config.text, &config.settings)
         .map_err(|problems| problems.to_string())?;
     let clients = &system_file.clients;
@@ -143,7 +168,7 @@ fn prepare(config: &DriverConfig, transport: Transport) -> Result<DriverState, S
             .as_ref()
             .map(|file| config.folder.join(file).display().to_string()),
         insecure: clients.insecure,
-        secrets: Secrets::of(&system_file, config.layout.password.as_deref()),
+        secrets: earlier.unwrap_or_else(|| Secrets::of(&system_file, config.layout.password.as_deref())),
         services: protocol::grpc::Services::load(&system_file)?,
         framing: clients.protocol.framing.clone(),
         consent: Consent::of(&system_file),
@@ -275,7 +300,9 @@ fn serve_client(
                 if request.f == table::NAME && shared.system_file.sends_statements() {
                     return asker.run_step(&request, &shared.statements);
                 }
-                let mut response = session.carry_out(asker, &request, connection);
+                let mut response = running::with_own_keys(&request, shared.layout.run_id, |request| {
+                    session.carry_out(asker, request, connection)
+                });
                 let node = shared
                     .layout
                     .node_at(connection.last_server().unwrap_or(to.address()));
@@ -286,7 +313,12 @@ fn serve_client(
             }),
         };
         response.id = request.id;
-        write_message(write, &response);
+        shared.settings.secrets.report(|new| {
+            if !new.is_empty() {
+                response.details.get_or_insert_default().secrets = new;
+            }
+            write_message(write, &response);
+        });
     }
 }
 

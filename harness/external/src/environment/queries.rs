@@ -6,11 +6,14 @@ use std::time::Duration;
 
 use perjury_inject::host::command::{Commands, Output, Running};
 use perjury_inject::host::launch::Launch;
+use perjury_inject::host::output::MAX_BYTES;
 use perjury_inject::host::processes;
 use perjury_inject::net::Net;
+use perjury_runner::HarnessErrorKind;
 use perjury_runtime::mpsc::Sender;
 
 use super::LoopEvent;
+use super::addresses::OwnAddresses;
 use super::programs::Programs;
 use crate::driver::Driver;
 use crate::layout::Layout;
@@ -164,6 +167,7 @@ pub(super) struct Querier<'a> {
     pub queries: &'a mut Queries,
     pub driver: &'a mut Driver,
     pub user_driver: Option<&'a mut Driver>,
+    pub own_addresses: &'a mut OwnAddresses,
     pub net: &'a mut dyn Net,
     pub event_sender: &'a Sender<LoopEvent>,
     pub system_file: &'a SystemFile,
@@ -188,6 +192,10 @@ impl Querier<'_> {
             setup: self.layout.from_setup.clone(),
             ..request
         };
+        if let Err(why) = self.own_addresses.check() {
+            self.answered_here(id, Exchange::NotDone(why));
+            return id;
+        }
         let sent = match &mut self.user_driver {
             Some(driver) if request.f == LEADER => driver.send(&request),
             _ => self.driver.send(&request),
@@ -292,8 +300,16 @@ impl Querier<'_> {
         let record_result = writer.map(|disk| self.programs.disk_log.watch_command(disk));
         let id = self.queries.register(purpose);
         let (sender, line) = (self.event_sender.clone(), unprotect(line));
+        let name = self.secrets.redact(&command[0]);
         let on_exit = Box::new(move |output: Output| {
             record_result.inspect(|record| record(&output));
+            if output.is_too_long {
+                let _ = sender.send(LoopEvent::Silent {
+                    what: "a command",
+                    kind: HarnessErrorKind::OverLimit,
+                    why: format!("{name} wrote more than the limit of {} MiB", MAX_BYTES >> 20),
+                });
+            }
             let Output {
                 code,
                 timed_out,

@@ -43,6 +43,8 @@ pub struct Inspection {
 impl ExternalCluster {
     /// Runs a test to its end: passes inputs to `step`, performs its actions, and reports notices to `listener`.
     pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Self {
+        self.calls.results.shares_history =
+            self.programs.instrumentation.recording.is_some() || self.resumption.is_some();
         if self.programs.instrumentation.recording.is_some() {
             let disks = self.layout.disks(&self.system_file);
             self.outside_watch = Some(Watch::begin(
@@ -95,12 +97,20 @@ impl ExternalCluster {
         let version = self.query_late_version(finished);
         let earlier = self.programs.disk_log.conflicts(&self.secrets);
         let failpoints = self.programs.failpoints.hits();
+        let addresses = self.drivers.own_addresses.check();
         let (output, late_crashes) = self.stop_and_inspect();
         let at = finished.phases.last().map_or(0, |(_, at)| *at);
         let crashes = late_crashes
             .into_iter()
             .map(|(node, reason)| Failure::NodeDied { node, at, reason });
         finished.failures.extend(crashes);
+        if let Err(why) = addresses {
+            // A node that has lost its port can neither start nor serve.
+            finished.failures.clear();
+            let error = HarnessError::new(HarnessErrorKind::StartFailed, why);
+            finished.harness_errors.retain(|other| *other != error);
+            finished.harness_errors.insert(0, error);
+        }
         finished.incidents.append(&mut self.exits.allowed);
         finished.resends = self.calls.resends.counts;
         finished.resend_conflicts = self.calls.resends.conflicts();
@@ -139,7 +149,7 @@ impl ExternalCluster {
         self.programs.kill_all();
         self.programs
             .iter()
-            .for_each(|program| program.log.redact_sessions());
+            .for_each(|program| program.log.redact_received());
         let unseen = Vec::from_iter(indexes.filter_map(|index| self.record_unseen_exit(index)));
         let crashes = std::mem::take(&mut self.exits.crashes);
         (
@@ -289,7 +299,10 @@ impl ExternalCluster {
                 QueryPurpose::Listens { .. } | QueryPurpose::Waited => {}
             },
             LoopEvent::Silent { what, kind, why } => {
-                let message = format!("{what} stopped responding: {why}");
+                let message = match kind {
+                    HarnessErrorKind::OverLimit => format!("{what}: {why}"),
+                    _ => format!("{what} stopped responding: {why}"),
+                };
                 return Some(Input::HarnessError(HarnessError::new(kind, message)));
             }
             LoopEvent::Reported { index, start, .. } if !self.programs.is_current(index, start) => {}
@@ -323,6 +336,12 @@ impl ExternalCluster {
                 return self.on_exit(index, &report);
             }
             LoopEvent::Reported { index, report, .. } => self.on_reported(index, report),
+            LoopEvent::AddressTaken(why) => {
+                return Some(Input::HarnessError(HarnessError::new(
+                    HarnessErrorKind::StartFailed,
+                    why,
+                )));
+            }
             LoopEvent::Call(call) => call(self),
             LoopEvent::Interrupted => {
                 self.procedures.is_interrupted = true;
@@ -423,6 +442,12 @@ impl Cluster for ExternalCluster {
         let Ok(event) = self.events.recv_timeout(wait) else {
             return false;
         };
+        // A request that was in flight may have reached another server. Without its response, it is indeterminate.
+        if matches!(&event, LoopEvent::Answered(response) if response.id < FIRST_QUERY_ID)
+            && self.drivers.own_addresses.check().is_err()
+        {
+            return true;
+        }
         let (check, mut reader) = self.old_data_check();
         if let LoopEvent::Answered(response) = &event
             && let Some(old) = check.on_response(&mut reader, response, inbox)

@@ -1,14 +1,16 @@
 //! PostgreSQL, and databases that use its protocol: `postgres://USER@HOST:PORT/DATABASE`.
 
+use std::borrow::Cow;
 use std::error::Error as _;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use serde_json::Value as Json;
-use tokio_postgres::{AsyncMessage, Client, Error, NoTls, SimpleQueryMessage};
+use futures_util::StreamExt;
+use tokio_postgres::config::Host;
+use tokio_postgres::{AsyncMessage, Client, Config, Error, NoTls, SimpleQueryMessage};
 
-use super::{Dialect, Extent, Session, SqlClient, SqlError, parse_value};
+use super::{Dialect, Extent, KeptRows, Session, SqlClient, SqlError};
 use crate::protocol::{Connection, Settings, Table};
 
 /// A connection to a server.
@@ -26,6 +28,25 @@ pub fn open(_: &Settings) -> Result<Box<dyn Connection>, String> {
     Ok(Box::new(SqlClient::<Postgres>::new()))
 }
 
+pub(super) fn servers(url: &str) -> Vec<String> {
+    let config: Config = url.parse().unwrap_or_default();
+    let hosts = match config.get_hostaddrs() {
+        [] => config.get_hosts().to_vec(),
+        addresses => addresses.iter().map(|ip| Host::Tcp(ip.to_string())).collect(),
+    };
+    let ports = config
+        .get_ports()
+        .iter()
+        .copied()
+        .cycle()
+        .chain(std::iter::repeat(5432));
+    let servers = hosts.iter().zip(ports).map(|(host, port)| match host {
+        Host::Tcp(name) => format!("{name}:{port}"),
+        Host::Unix(folder) => format!("{}/.s.PGSQL.{port}", folder.display()),
+    });
+    servers.collect()
+}
+
 fn to_sql_error(error: &Error) -> SqlError {
     SqlError {
         code: error.code().map(|code| code.code().to_owned()),
@@ -34,6 +55,25 @@ fn to_sql_error(error: &Error) -> SqlError {
             (None, Some(cause)) => format!("{error}: {cause}"),
             (None, None) => error.to_string(),
         },
+    }
+}
+
+impl Postgres {
+    async fn query(&self, statement: &str, extent: Extent) -> Result<Option<Table>, SqlError> {
+        let messages = self.client.simple_query_raw(statement).await;
+        let mut messages = std::pin::pin!(messages.map_err(|error| to_sql_error(&error))?);
+        let (mut kept, mut returns) = (KeptRows::default(), false);
+        while let Some(message) = messages.next().await {
+            match message.map_err(|error| to_sql_error(&error))? {
+                SimpleQueryMessage::RowDescription(_) => returns = true,
+                SimpleQueryMessage::Row(row) if kept.rows.len() < extent.limit() => {
+                    let columns = 0..row.len().min(extent.limit());
+                    kept.push(columns.map(|column| row.try_get(column).ok().flatten().map(Cow::Borrowed)))?;
+                }
+                _ => {}
+            }
+        }
+        Ok(returns.then_some(kept.rows))
     }
 }
 
@@ -67,27 +107,14 @@ impl Session for Postgres {
     }
 
     async fn run(&mut self, statement: &str, extent: Extent) -> Result<Option<Table>, SqlError> {
-        let messages = self.client.simple_query(statement).await;
+        let result = self.query(statement, extent).await;
         if self.unreplicated.load(Ordering::Relaxed) {
             return Err(SqlError {
                 code: None,
                 text: "committed locally, but the wait for synchronous replication was cancelled".to_owned(),
             });
         }
-        let messages = messages.map_err(|error| to_sql_error(&error))?;
-        let returns = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::RowDescription(_));
-        let rows = messages.iter().filter_map(|message| match message {
-            SimpleQueryMessage::Row(row) => {
-                let value =
-                    |column: usize| row.try_get(column).ok().flatten().map_or(Json::Null, parse_value);
-                Some((0..row.len().min(extent.limit())).map(value).collect())
-            }
-            _ => None,
-        });
-        Ok(messages
-            .iter()
-            .any(returns)
-            .then(|| rows.take(extent.limit()).collect()))
+        result
     }
 
     fn is_closed(&self) -> bool {
