@@ -7,7 +7,7 @@ use perjury_results::file_kinds::FileKind;
 use perjury_runner::exit;
 
 use super::repeat::program_invocation;
-use super::{CommandError, Outcome};
+use super::Outcome;
 
 /// The files are there to be edited, so none is ever replaced.
 const TEMPLATE: FileKind = FileKind {
