@@ -270,6 +270,7 @@ fn serve_follows_no_link(sandbox: &Sandbox) {
         stream.read_to_end(&mut response).expect("a response");
         String::from_utf8_lossy(&response).into_owned()
     };
+    sandbox.write("results/runs/latest/nodes/n1.log", "");
     let mut record = run["test"].clone();
     record["system"] = "OUTSIDE".into();
     sandbox.write("outside/n1.log", record.to_string());
