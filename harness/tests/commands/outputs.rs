@@ -43,7 +43,8 @@ const INPUTS: [&str; 8] = [
     "baseline", "bin", "continue", "mapping", "matrix", "plan", "records", "store",
 ];
 
-const MATRIX: &str = "--campaigns 1 --runs 1 --seed 1 --no-black-box --no-hints --only no-dedup";
+const MATRIX: &str =
+    "--campaigns 1 --runs 1 --seed 1 --no-black-box --no-hints --only read-local-at-any-node";
 const TEST: &str = "test --env sim -t 1s --seed 1";
 
 /// Creates the inputs of [`OUTPUTS`].

@@ -6,8 +6,8 @@ use perjury_results::OutputFile;
 use perjury_results::file_kinds::FileKind;
 use perjury_runner::exit;
 
-use super::repeat::program_invocation;
 use super::Outcome;
+use super::repeat::program_invocation;
 
 /// The files are there to be edited, so none is ever replaced.
 const TEMPLATE: FileKind = FileKind {
