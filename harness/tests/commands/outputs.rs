@@ -43,7 +43,8 @@ const INPUTS: [&str; 8] = [
     "baseline", "bin", "continue", "mapping", "matrix", "plan", "records", "store",
 ];
 
-const MATRIX: &str = "--campaigns 1 --runs 1 --seed 1 --no-black-box --no-hints --only no-dedup";
+const MATRIX: &str =
+    "--campaigns 1 --runs 1 --seed 1 --no-black-box --no-hints --only read-local-at-any-node";
 const TEST: &str = "test --env sim -t 1s --seed 1";
 
 /// Creates the inputs of [`OUTPUTS`].
@@ -270,6 +271,7 @@ fn serve_follows_no_link(sandbox: &Sandbox) {
         stream.read_to_end(&mut response).expect("a response");
         String::from_utf8_lossy(&response).into_owned()
     };
+    sandbox.write("results/runs/latest/nodes/n1.log", "");
     let mut record = run["test"].clone();
     record["system"] = "OUTSIDE".into();
     sandbox.write("outside/n1.log", record.to_string());
