@@ -21,7 +21,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         url = urllib.parse.urlsplit(self.path)
         key = dict(urllib.parse.parse_qsl(url.query)).get("id", url.path[1:])
         if key == "txn":
-            result = [data.get(key) if f == "r" else data.update({key: value + data.get(key, 0)}) for f, key, value in json.loads(body)]
+            result = [
+                data.get(key) if f == "r" else data.update({key: value + data.get(key, 0)})
+                for f, key, value in json.loads(body)
+            ]
             result = [one for one, step in zip(result, json.loads(body)) if step[0] == "r"]
             print(body, flush=True)
         elif key == "new":
