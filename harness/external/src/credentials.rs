@@ -78,6 +78,12 @@ pub(super) fn redact_finding(mut finding: Finding, system_file: &SystemFile) -> 
     finding
 }
 
+/// The names of the settings that a redacted spec lacks.
+pub fn redacted_settings(spec: &TestSpec) -> impl Iterator<Item = &String> {
+    let redacted = spec.settings.iter().filter(|(_, value)| value.contains(REDACTED));
+    redacted.map(|(name, _)| name)
+}
+
 /// The text of a system file without its credentials.
 pub fn redact_file(system_file: &SystemFile) -> String {
     Secrets::of(system_file, None).redact_file(&system_file.text, |_| true)

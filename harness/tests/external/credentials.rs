@@ -1,9 +1,8 @@
 //! Credentials are redacted by their position, and that changes no verdict.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use perjury_clients::protocol::secrets::{ResultMask, Secrets, Source};
+use perjury_clients::protocol::secrets::{Secrets, Source};
 use perjury_core::{Function, Value};
 use perjury_runner::Answer;
 use perjury_system_file::SystemFile;
@@ -14,7 +13,7 @@ use regex::{Captures, Regex};
 use crate::framework::{Sandbox, USAGE};
 
 tests! {
-    []: no_marker_survives_in_a_file_or_a_text, ordinary_values_damage_nothing, results_stay_comparable, log_patterns_see_the_original_line;
+    []: no_marker_survives_in_a_file_or_a_text, ordinary_values_damage_nothing, results_that_equal_a_cookie_or_a_header_are_kept, log_patterns_see_the_original_line;
     [Python]: no_marker_reaches_an_output;
 }
 
@@ -160,7 +159,7 @@ fn no_marker_reaches_an_output(sandbox: &Sandbox) {
         sandbox.expect(
             &format!("shrink latest --store out/runs --for 8s --output out/bug.json{set}"),
             0,
-            &[],
+            &["bug.regression.json --set s0=VALUE"],
         ),
         sandbox.expect("regress out/bug.regression.json", USAGE, &["--set s0=VALUE"]),
         sandbox.shell("python3 -m zipfile -e run.zip out/zip && grep -ra --exclude-dir=node-data '' out"),
@@ -185,41 +184,28 @@ fn ordinary_values_damage_nothing() {
     );
 }
 
-fn results_stay_comparable() {
-    let secrets = Arc::new(secrets_of("", "headers = { A = '4815', B = 'tenant-one', C = 'tenant-two' }").0);
-    let mut mask = ResultMask::new(&secrets);
-    let call = |value: &str| Call {
+fn results_that_equal_a_cookie_or_a_header_are_kept() {
+    let (secrets, _) = secrets_of(
+        "",
+        "headers = { A = 'invoice-1', Authorization = 'Bearer Qj7-token' }",
+    );
+    secrets.receive(Source::Session, "last", "invoice-2");
+    let call = Call {
         f: Function::Read,
         key: "k1".into(),
-        value: value.into(),
+        value: Value::Nil,
     };
-    let read = |mask: &mut ResultMask, text: &str| {
+    for (text, is_kept) in [("invoice-1", true), ("invoice-2", true), ("Qj7-token", false)] {
         let answer = Answer::Ok {
             value: text.into(),
             version: None,
             term: 0,
             quorum: None,
         };
-        match mask.mask_answer(&call(""), answer) {
-            Answer::Ok {
-                value: Value::Text(text),
-                ..
-            } => text.to_string(),
-            _ => unreachable!("it stays a text"),
-        }
-    };
-    mask.unmask_call(&call("tenant-one"));
-    assert_eq!(read(&mut mask, "early-cookie"), "early-cookie");
-    for cookie in ["early-cookie", "later-cookie"] {
-        secrets.receive(Source::Session, "id", cookie);
-    }
-    for kept in ["4815", "tenant-one", "early-cookie"] {
-        assert_eq!(read(&mut mask, kept), kept);
-    }
-    for hidden in ["tenant-two", "later-cookie"] {
-        let masked = read(&mut mask, hidden);
-        assert!(masked.starts_with("<REDACTED-"), "{masked}");
-        assert_eq!(mask.unmask_call(&call(&masked)), call(hidden));
+        let Answer::Ok { value, .. } = secrets.mask_answer(&call, answer) else {
+            panic!("it stays a success");
+        };
+        assert_eq!(value == text.into(), is_kept, "{value:?}");
     }
 }
 

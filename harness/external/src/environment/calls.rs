@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use perjury_clients::protocol::secrets::{ResultMask, Secrets};
+use perjury_clients::protocol::secrets::Secrets;
 use perjury_core::history::{ACKNOWLEDGED, PRECONDITION_FAILED};
 use perjury_core::{Function, Value};
 use perjury_model::{Model, ModelWorkload};
@@ -130,7 +130,6 @@ fn to_json(value: &Value) -> Json {
 pub(super) struct Calls {
     system_file: Arc<SystemFile>,
     secrets: Arc<Secrets>,
-    pub results: ResultMask,
     pub workload: String,
     /// Whether a probe can be a `read`.
     offers_read: bool,
@@ -173,7 +172,6 @@ impl Calls {
         Calls {
             system_file: Arc::clone(system_file),
             secrets: Arc::clone(secrets),
-            results: ResultMask::new(secrets),
             objects: Objects::new(system_file),
             model: system_file.model(&workload).cloned(),
             last_exchanges: Vec::new(),
@@ -245,7 +243,11 @@ impl Calls {
 
     /// Completes the request for a call. `addressed` has its id, client, node, leader, timeout and values from `setup`.
     pub(super) fn request_for(&mut self, call: &Call, addressed: Request, is_ending: bool) -> Request {
-        let call = &self.results.unmask_call(call);
+        // The argument may be an earlier result.
+        let call = &Call {
+            value: self.secrets.unmask(&call.value),
+            ..call.clone()
+        };
         let has_driver = self.system_file.clients.has_driver();
         let mut request = Request {
             f: if has_driver {
@@ -369,7 +371,7 @@ impl Calls {
             form,
         };
         let answer = answer.unwrap_or_else(|unreadable| self.count_unreadable(call, unreadable));
-        let answer = self.results.mask_answer(call, answer);
+        let answer = self.secrets.mask_answer(call, answer);
         Some((
             Input::Reported {
                 attempt,

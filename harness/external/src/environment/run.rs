@@ -43,8 +43,6 @@ pub struct Inspection {
 impl ExternalCluster {
     /// Runs a test to its end: passes inputs to `step`, performs its actions, and reports notices to `listener`.
     pub fn run(mut self, step: Step<'_>, listener: &mut dyn FnMut(&Notice)) -> Self {
-        self.calls.results.shares_history =
-            self.programs.instrumentation.recording.is_some() || self.resumption.is_some();
         if self.programs.instrumentation.recording.is_some() {
             let disks = self.layout.disks(&self.system_file);
             self.outside_watch = Some(Watch::begin(

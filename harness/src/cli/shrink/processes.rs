@@ -48,14 +48,20 @@ pub fn shrink(args: &ShrinkArgs, folder: &RunFolder) -> Outcome {
         )));
     };
     run_file::override_settings(&mut base.settings, &args.settings);
+    let mut given = Vec::new();
     if let Some(system_file) = &system_file {
         base = credentials::redact_spec(&base, system_file);
+        // A run of an earlier version has stored some settings that are now credentials.
+        let values =
+            credentials::redacted_settings(&base).filter_map(|name| system_file.settings.get_key_value(name));
+        given.extend(values.map(|(name, value)| (name.clone(), value.clone())));
     }
+    given.extend_from_slice(&args.settings);
     let options = Options {
         regression: regression_file(args, folder)?,
         base,
         kind: args.kind.clone(),
-        credentials: args.settings.clone(),
+        credentials: given,
         store: args.store.dir.clone(),
         output,
         jobs: args.jobs.unwrap_or_else(|| default_jobs(system_file.as_ref())),
@@ -167,8 +173,11 @@ fn report(shrunk: &Shrunk, original: &Evidence, options: &Options, as_json: bool
         if let Some(proof) = shrunk.proof {
             let file = options.regression.path().display().to_string();
             lines.push(format!("regression file: {file}"));
+            let withheld =
+                credentials::redacted_settings(&options.base).map(|name| format!(" --set {name}=VALUE"));
+            let withheld = String::from_iter(withheld);
             lines.push(format!(
-                "prove a fix in {} (about {}): {} {}",
+                "prove a fix in {} (about {}): {} {}{withheld}",
                 plural(proof.runs.into(), "run"),
                 regression::describe_wait(proof.time),
                 program_invocation("regress"),

@@ -1,8 +1,8 @@
 //! Removes credentials from what checks read, in ways that leave their verdicts unchanged.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 
 use perjury_core::Value;
 use perjury_runner::Answer;
@@ -18,86 +18,6 @@ const MIN_PLAIN_TOKEN_BYTES: usize = 16;
 
 fn hash_of(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
-}
-
-/// Replaces each credential in results by its own placeholder, such as `<REDACTED-2>`. Equal results stay equal, and different ones
-/// different. Numbers, and strings that the workload has sent, are kept.
-#[derive(Debug)]
-pub struct ResultMask {
-    secrets: Arc<Secrets>,
-    /// How many credentials were known when each string first occurred, by its hash. A cookie may become known between two equal results.
-    known_at: HashMap<u64, usize>,
-    /// Whether another cluster adds to the same history. It does not know the credentials that this one has received.
-    pub shares_history: bool,
-}
-
-impl ResultMask {
-    /// One for a new history.
-    pub fn new(secrets: &Arc<Secrets>) -> Self {
-        ResultMask {
-            secrets: Arc::clone(secrets),
-            known_at: HashMap::new(),
-            shares_history: false,
-        }
-    }
-
-    /// A call as it is sent. Its argument may be an earlier result.
-    pub fn unmask_call(&mut self, call: &Call) -> Call {
-        let value = map_strings(&call.value, &mut |text| {
-            self.known_at.entry(hash_of(text)).or_insert(0);
-            text.to_owned()
-        });
-        Call {
-            value: self.secrets.unmask(&value),
-            ..call.clone()
-        }
-    }
-
-    /// An answer as the history has it.
-    pub fn mask_answer(&mut self, call: &Call, mut answer: Answer) -> Answer {
-        if let Answer::Ok { value, .. } = &mut answer {
-            *value = map_strings(value, &mut |text| {
-                // Short numbers are the values of workloads, which some systems return as strings.
-                let is_number = text.len() < 8 && text.parse::<i64>().is_ok();
-                match is_number || *text == *call.key || contains(&call.value, text) {
-                    true => text.to_owned(),
-                    false => self.mask(text),
-                }
-            });
-        }
-        answer
-    }
-
-    fn mask(&mut self, text: &str) -> String {
-        let secrets = &self.secrets;
-        let known = match self.shares_history {
-            _ if text.parse::<i64>().is_ok() => 0,
-            true => *self
-                .known_at
-                .entry(hash_of(text))
-                .or_insert(secrets.count_in_file),
-            false => *self
-                .known_at
-                .entry(hash_of(text))
-                .or_insert(secrets.values.count()),
-        };
-        let recognized = secrets.occurrences(text).into_iter();
-        let mut spans = Vec::from_iter(recognized.map(|(span, index)| (span, format!("{}", index + 1))));
-        // A model may order or compute with what a step keeps, such as a time.
-        let found = secrets.values.find(text).into_iter();
-        let found = found.filter(|one| one.is_certain && one.number < known && one.source != Source::Step);
-        spans.extend(found.map(|one| (one.span, format!("v{}", one.number))));
-        spans.sort_by_key(|(span, _)| (span.start, usize::MAX - span.end));
-        let (mut masked, mut done) = (String::new(), 0);
-        // An overlapping credential is skipped, so that the text can be restored.
-        for (span, name) in spans {
-            if span.start >= done {
-                masked += &format!("{}<{REDACTED}-{name}>", &text[done..span.start]);
-                done = span.end;
-            }
-        }
-        masked + &text[done..]
-    }
 }
 
 /// The patterns of `fail_on_log`, which apply to lines as they were logged.
@@ -126,19 +46,49 @@ impl LogPatterns {
 }
 
 impl Secrets {
+    /// Replaces each credential in a result by its own placeholder, such as `<REDACTED-2>`. Equal results stay equal, and different
+    /// ones different. Numbers, and strings that the request also has, are kept. So are values that are credentials only by their
+    /// position: a cookie may equal a result that a model computes or a checker parses.
+    pub fn mask_answer(&self, call: &Call, mut answer: Answer) -> Answer {
+        if let Answer::Ok { value, .. } = &mut answer
+            && self.recognized().next().is_some()
+        {
+            *value = map_strings(value, &|text| {
+                // Short numbers are the values of workloads, which some systems return as strings.
+                let is_number = text.len() < 8 && text.parse::<i64>().is_ok();
+                match is_number || *text == *call.key || contains(&call.value, text) {
+                    true => text.to_owned(),
+                    false => self.mask(text),
+                }
+            });
+        }
+        answer
+    }
+
+    fn mask(&self, text: &str) -> String {
+        let mut spans = self.occurrences(text);
+        spans.sort_by_key(|(span, _)| (span.start, usize::MAX - span.end));
+        let (mut masked, mut done) = (String::new(), 0);
+        // An overlapping credential is skipped, so that the text can be restored.
+        for (span, index) in spans {
+            if span.start >= done {
+                masked += &format!("{}<{REDACTED}-{}>", &text[done..span.start], index + 1);
+                done = span.end;
+            }
+        }
+        masked + &text[done..]
+    }
+
     /// The result as the system returned it. Credentials that only another process knows stay masked.
     pub fn unmask(&self, value: &Value) -> Value {
         static PLACEHOLDER: LazyLock<Regex> =
-            LazyLock::new(|| Regex::new(&format!("<{REDACTED}-(v?)([0-9]+)>")).expect("a valid pattern"));
+            LazyLock::new(|| Regex::new(&format!("<{REDACTED}-([0-9]+)>")).expect("a valid pattern"));
         let original = |parts: &Captures<'_>| {
-            let number: usize = parts[2].parse().ok()?;
-            match parts[1].is_empty() {
-                true => self.recognized().nth(number.checked_sub(1)?).cloned(),
-                false => self.values.get(number).map(|value| value.to_string()),
-            }
+            let number: usize = parts[1].parse().ok()?;
+            self.recognized().nth(number.checked_sub(1)?).cloned()
         };
         let restore = |parts: &Captures<'_>| original(parts).unwrap_or_else(|| parts[0].to_owned());
-        map_strings(value, &mut |text| match text.contains(REDACTED) {
+        map_strings(value, &|text| match text.contains(REDACTED) {
             true => PLACEHOLDER.replace_all(text, &restore).into_owned(),
             false => text.to_owned(),
         })
@@ -198,7 +148,7 @@ impl Secrets {
     }
 }
 
-fn map_strings(value: &Value, map: &mut dyn FnMut(&str) -> String) -> Value {
+fn map_strings(value: &Value, map: &dyn Fn(&str) -> String) -> Value {
     match value {
         Value::Text(text) => Value::Text(map(text).into()),
         Value::List(values) => Value::List(values.iter().map(|value| map_strings(value, map)).collect()),
@@ -241,7 +191,7 @@ mod tests {
             term: 0,
             quorum: None,
         };
-        match ResultMask::new(&secrets().into()).mask_answer(&call, answer) {
+        match secrets().mask_answer(&call, answer) {
             Answer::Ok { value, .. } => value,
             _ => Value::Nil,
         }

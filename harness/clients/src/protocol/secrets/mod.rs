@@ -22,7 +22,6 @@ use perjury_system_file::syntax::URL_ESCAPES;
 use perjury_system_file::{LocatedTemplate, SystemFile, Template};
 
 use evidence::LogPatterns;
-pub use evidence::ResultMask;
 use positions::Positions;
 use received::Received;
 pub use values::{Credential, Source};

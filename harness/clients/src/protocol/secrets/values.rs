@@ -134,10 +134,6 @@ impl Values {
         self.read().by_number.len()
     }
 
-    pub fn get(&self, number: usize) -> Option<Arc<str>> {
-        self.read().by_number.get(number).cloned()
-    }
-
     /// Returns whether it is new.
     pub fn add(&self, source: Source, label: &str, value: &str) -> bool {
         let (label, value) = (last_word(label), value.trim().trim_matches('"'));
