@@ -65,7 +65,8 @@ impl Marked {
             let marker = match rng.random_range(usize::from(&place[0] == "@@")..3) {
                 0 => format!("qj{word}"),
                 1 => format!("Qj7-{word}"),
-                _ => rng.random_range(1_000_000..10_000_000).to_string(),
+                // With a leading zero, it cannot equal a time or a count in the output.
+                _ => format!("0{}", rng.random_range(100_000..1_000_000)),
             };
             markers.push(marker.clone());
             if &place[0] != "$" {
