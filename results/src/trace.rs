@@ -67,7 +67,7 @@ fn micros(nanoseconds: u64) -> f64 {
     nanoseconds as f64 / 1e3
 }
 
-/// Whether a text begins like a trace of ours.
+/// Whether the content starts like a trace that Perjury wrote.
 pub(crate) fn is_trace(text: &str) -> bool {
     let mut start = TraceEventWriter {
         out: BufWriter::new(Vec::new()),

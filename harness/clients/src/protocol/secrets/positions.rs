@@ -289,7 +289,7 @@ fn address_names(string: &FileString, position: Option<Position>) -> Vec<&str> {
         .collect()
 }
 
-/// Each value or word of a text, and whether it is a bare word.
+/// Each value or word of a string, and whether it is unquoted.
 fn tokens_of(text: &str) -> impl Iterator<Item = (&str, bool)> {
     TOKENS.captures_iter(text).filter_map(|groups| {
         let token = groups.iter().skip(1).flatten().next()?.as_str();

@@ -82,7 +82,7 @@ fn slots(bytes: &[u8]) -> (usize, usize) {
 }
 
 impl Index {
-    /// The values with which a text begins, the longest first.
+    /// The values that are prefixes of a string, the longest first.
     fn prefixes_of(&self, mut text: &str) -> Vec<(usize, &Entry)> {
         let mut found = Vec::new();
         while let Some((value, entries)) = self
@@ -204,7 +204,7 @@ impl Values {
         found
     }
 
-    /// Where the beginning of a credential is, if a text was cut in the middle of one.
+    /// Where a credential starts, if a string was truncated in the middle of it.
     pub fn find_cut(&self, text: &str) -> Option<Range<usize>> {
         let index = self.read();
         let is_cut = |start: &str| {
