@@ -69,7 +69,7 @@ pub(super) struct Found {
 #[derive(Debug, Default)]
 struct Index {
     entries: BTreeMap<Arc<str>, Vec<Entry>>,
-    by_number: Vec<Arc<str>>,
+    count: usize,
     /// Whether a value may begin with some bytes, by their hash. It spares most lookups.
     filter: Vec<bool>,
 }
@@ -131,7 +131,7 @@ impl Values {
     }
 
     pub fn count(&self) -> usize {
-        self.read().by_number.len()
+        self.read().count
     }
 
     /// Returns whether it is new.
@@ -157,7 +157,7 @@ impl Values {
                 || spelling.chars().all(char::is_alphabetic)
                     && self.vocabulary.contains(&spelling.to_lowercase());
             let entry = Entry {
-                number: index.by_number.len(),
+                number: index.count,
                 source,
                 label: label.to_owned(),
                 is_public,
@@ -165,7 +165,7 @@ impl Values {
             let (spelling, (short, other)) =
                 (Arc::<str>::from(spelling.as_str()), slots(spelling.as_bytes()));
             index.filter[if spelling.len() < SHORT { short } else { other }] = true;
-            index.by_number.push(Arc::clone(&spelling));
+            index.count += 1;
             index.entries.entry(spelling).or_default().push(entry);
         }
         true
