@@ -204,8 +204,8 @@ impl Clocks {
                         new = true;
                     }
                     Err(error) if find_vdso(process).is_ok_and(|vdso| vdso.is_some()) => return Err(error),
-                    // The process has exited.
-                    _ => {}
+                    // The process has exited, but is listed until its parent has waited for it.
+                    _ => drop(self.skewed.remove(&process)),
                 }
             }
             if !new {
