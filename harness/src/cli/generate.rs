@@ -12,7 +12,8 @@ use perjury_runner::exit;
 use super::parse::permille;
 use super::{CommandError, Outcome, outputs, repeat};
 
-/// A recorded history cannot be made again, so only one with our mark counts. The two log formats have no place for it.
+/// A recorded history cannot be made again, so only one with our mark counts. The two log formats have no place for it, and
+/// so are never replaced.
 const GENERATED: FileKind = FileKind {
     name: "a generated history",
     recognizes: |path| {
@@ -21,10 +22,6 @@ const GENERATED: FileKind = FileKind {
         ["{\"perjury\":1,", "{:perjury 1,"]
             .iter()
             .any(|mark| first.starts_with(mark))
-            || matches!(
-                FileFormat::detect(first),
-                Some(FileFormat::EtcdLog | FileFormat::KvLog)
-            )
     },
 };
 

@@ -15,7 +15,7 @@ tests! {
         an_output_never_replaces_an_input,
         an_output_that_fails_leaves_the_earlier_one,
         links_and_pipes_are_written_through,
-        a_generated_history_of_any_format_is_replaced,
+        only_a_history_with_our_mark_is_replaced,
         a_downloaded_latest_is_merged_into_its_run,
         another_latest_is_not_replaced,
         pruning_deletes_only_what_perjury_wrote,
@@ -204,13 +204,15 @@ fn links_and_pipes_are_written_through(sandbox: &Sandbox) {
     sandbox.shell(script).expect(0, &[]);
 }
 
-fn a_generated_history_of_any_format_is_replaced(sandbox: &Sandbox) {
-    for format in ["json", "edn", "etcd-log", "kv-log", "jsonl"] {
+fn only_a_history_with_our_mark_is_replaced(sandbox: &Sandbox) {
+    for format in ["json", "edn", "jsonl"] {
         for seed in 1..=3 {
             let line = format!("generate -m register --operations 2 --seed {seed} -f {format} -o h");
             sandbox.expect(&line, 0, &[]);
         }
     }
+    sandbox.expect("generate -f etcd-log -o h", 0, &[]);
+    sandbox.expect("generate -f etcd-log -o h", USAGE, &["already exists"]);
 }
 
 fn a_downloaded_latest_is_merged_into_its_run(sandbox: &Sandbox) {

@@ -98,7 +98,17 @@ fn regression_file(args: &ShrinkArgs, run: &RunFolder) -> Result<OutputFile, Com
             return Err(CommandError::usage("--regression must name a .json file"));
         }
         (Some(file), _) => return Ok(file.clone()),
-        (None, Some(output)) => output.path().with_extension(regression::DEFAULT_FILE),
+        (None, Some(output)) => {
+            let path = output.path().with_extension(regression::DEFAULT_FILE);
+            // Users edit regression files, and nothing shows whether they have.
+            if path.exists() {
+                return Err(CommandError::Usage(format!(
+                    "{} already exists\nhint: move it away, or name it with --regression to replace it",
+                    path.display()
+                )));
+            }
+            path
+        }
         (None, None) => run.path().join(regression::DEFAULT_FILE),
     };
     Ok(OutputFile::unnamed(default, REGRESSION))
