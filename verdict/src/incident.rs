@@ -33,8 +33,10 @@ pub struct Incident {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Circumstance {
-    /// During or soon after a fault at a service, or at something that it uses.
+    /// During a fault at a service or at something that it uses, or before the service had served again.
     ServiceFault,
+    /// Soon after such a fault, when it had.
+    AfterServiceFault,
     /// While a fault stopped the node, declared that it may crash, or had damaged its data.
     CrashingFault,
     /// In the trial of fresh keys, on an earlier cluster that served ordinary keys but no further fresh ones.

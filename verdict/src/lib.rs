@@ -9,7 +9,7 @@
 //! excused failure is stored with its kind and counterexample. A `Finding` has no kind, so `verdict.json` stores the kinds beside it.
 //!
 //! - `data` and `output` turn the recorded responses of data checks, and the recorded log lines, into findings.
-//! - `responses` checks whether a violation rests on an unusual response.
+//! - `responses` checks whether a violation holds under every reading of the responses.
 //! - `failure_kinds` says how a known failure counts in a hunt, and checks past its known anomalies. The run itself is still invalid.
 //! - `regression` says which runs of a regression file count, and how many must pass.
 

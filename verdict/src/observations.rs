@@ -125,9 +125,9 @@ pub struct TestFacts {
     /// The nodes that serve no clients, such as a service's store. Their share of the requests goes to other nodes.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub backends: BTreeSet<Node>,
-    /// Whether it is a service on a store, and its file declares neither a leader nor a failover.
+    /// Whether its file has `leader`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_stateless_service: bool,
+    pub reports_leader: bool,
     /// Whether a system file describes the system.
     pub is_external: bool,
     /// The time that the cluster has to recover, in milliseconds.

@@ -313,6 +313,7 @@ impl Excused {
 pub enum ExcuseKind {
     LostStore,
     MayCrash,
+    LateExit,
     FixedKeys,
     #[serde(alias = "absent-key", alias = "full-store", alias = "follower")]
     AllowedRejection,
@@ -339,6 +340,7 @@ pub enum ExcuseKind {
     LostQuorum,
     Unreadable,
     ExpiredLogin,
+    Refused,
     MayBeFollower,
     BlockingRead,
     SameWhenHealthy,

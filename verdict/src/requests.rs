@@ -95,6 +95,9 @@ pub struct Exchange {
     pub variant: usize,
     /// For a final read: whether its result can be no larger than one that was served before.
     pub is_known_size: bool,
+    /// Whether the node denied the client's login, or throttled it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_refused: bool,
     /// How they ended.
     pub ending: Ending,
     /// Whether the node responded.
@@ -246,6 +249,9 @@ pub struct Requests {
     /// The nodes that kept failing a function at the end which they had served and all other nodes serve, with it and the error.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub stopped_serving: BTreeMap<Node, (String, String)>,
+    /// The functions that got an unreadable response which no fault explains.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unreadable_without_fault: BTreeSet<String>,
     /// By function and node: how many requests were served before any fault, and how many there were.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub before_faults: BTreeMap<String, BTreeMap<Node, (u64, u64)>>,
@@ -261,6 +267,7 @@ impl Requests {
                 one.ending,
                 one.contact,
                 one.is_known_size,
+                one.is_refused,
             )
         };
         // The history has the errors of the main phase.

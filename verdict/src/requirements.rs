@@ -36,7 +36,7 @@ pub(crate) static REQUIREMENTS: [Requirement; 14] = [
         },
     },
     Requirement {
-        needs: "At most about a tenth of a function's responses are unreadable, and none because of a mistake in the system file.",
+        needs: "No response is unreadable without a fault, or because of a mistake in the system file. Faults may garble a tenth of them.",
         gap: GapKind::UnreadableResponses,
         needs_complete_run: false,
         missing: |run| {
@@ -44,7 +44,7 @@ pub(crate) static REQUIREMENTS: [Requirement; 14] = [
                 let successes = run.coverage.functions.get(f).map_or(0, |counts| counts.ok);
                 let are_many = responses.count > successes / SUCCESSES_PER_UNREADABLE + 1;
                 let (count, why) = (plural(responses.count, "response"), &responses.example);
-                (responses.is_systematic || are_many)
+                (responses.is_systematic || are_many || run.requests.unreadable_without_fault.contains(f))
                     .then(|| format!("{count} to {f} could not be interpreted: {why}"))
             });
             lines.collect()
@@ -106,11 +106,11 @@ pub(crate) static REQUIREMENTS: [Requirement; 14] = [
         },
     },
     Requirement {
-        needs: "No instance of a service gave only server errors to a request that another one served.",
+        needs: "No node gave only server errors to a request that another one served, unless the file has `leader`.",
         gap: GapKind::LastingErrors,
         needs_complete_run: true,
         missing: |run| {
-            let nodes = nodes_of(run).filter(|_| run.test.is_stateless_service && !run.test.is_short);
+            let nodes = nodes_of(run).filter(|_| !run.test.reports_leader && !run.test.is_short);
             nodes.filter_map(|node| never_served(run, node)).collect()
         },
     },
@@ -275,18 +275,20 @@ pub(crate) fn nodes_of(run: &Observations) -> impl Iterator<Item = Node> {
         .filter(|node| !run.damaged.contains(node))
 }
 
-/// A function that an instance of a service never served, although another one did. A standby would not give a server error.
+/// A function that a node never served, although another one did. Only the file can say that a server error is a follower's.
 fn never_served(run: &Observations, node: Node) -> Option<String> {
     let earlier = run.requests.earlier();
     let own = earlier.filter(|one| one.node == node && one.responder.is_none() && one.f.is_some());
-    let error = own.filter(|one| one.is_server_error()).find(|error| {
-        let is_served = |one: &Exchange| one.is_same_request(error) && one.is_served();
-        let mut at_node = run.requests.exchanges.iter().filter(|one| one.node == node);
-        !at_node.any(is_served) && run.requests.earlier_successes().any(is_served)
-    })?;
+    let error = own
+        .filter(|one| one.is_server_error() && one.count > 1)
+        .find(|error| {
+            let is_served = |one: &Exchange| one.is_same_request(error) && one.is_served();
+            let mut at_node = run.requests.exchanges.iter().filter(|one| one.node == node);
+            !at_node.any(is_served) && run.requests.earlier_successes().any(is_served)
+        })?;
     Some(format!(
-        "{node} never served {}, although another instance did: {}. If it is a standby, set `leader` or `failover`, or classify \
-         that response with `fail`",
+        "{node} never served {}, although another node did: {}\n\
+         hint: if it is a follower, set `leader` under [node], or let `fail` under [client] match that response",
         error.f.as_deref()?,
         error.error
     ))

@@ -83,11 +83,11 @@ const ANY_FAILURE: &[Class] = &[
 ];
 
 /// The rules for incidents. The first that applies is used.
-static INCIDENT_EXCUSES: [Excuse; 7] = [
+static INCIDENT_EXCUSES: [Excuse; 8] = [
     Excuse {
         kind: ExcuseKind::LostStore,
         covers: &[Crash],
-        when: "A service exited during a fault at itself or at something that it uses, or within `start_timeout` after it, and not by a segmentation fault.",
+        when: "A service exited during a fault at itself or at something that it uses, or before it had served requests again, and not by a segmentation fault.",
         effect: Effect::Allowed,
         applies: |it| {
             reason(
@@ -109,26 +109,37 @@ static INCIDENT_EXCUSES: [Excuse; 7] = [
         },
     },
     Excuse {
-        kind: ExcuseKind::FixedKeys,
-        covers: &[Anomaly, Crash, Output],
-        when: "It happened in the [trial](../guides/load.md#fresh-keys) of a store with fixed keys.",
-        effect: Effect::Allowed,
+        kind: ExcuseKind::LateExit,
+        covers: &[Crash],
+        when: "A service exited within `start_timeout` after such a fault, but had served requests in between.",
+        effect: NOT_SHOWN,
         applies: |it| {
             reason(
-                it.happened(Circumstance::FixedKeys),
-                "that was in the trial of fresh keys, and ordinary keys worked",
+                it.happened(Circumstance::AfterServiceFault) && !it.is_memory_fault(),
+                "it may have noticed an earlier fault only then. Repeat the test with --nemesis none",
+            )
+        },
+    },
+    Excuse {
+        kind: ExcuseKind::FixedKeys,
+        covers: &[Anomaly, Crash, Output, Request],
+        when: "It happened in the [trial](../guides/load.md#fresh-keys) of a store that serves only its first keys. Or the store stopped accepting fresh keys, but not other writes.",
+        effect: Effect::Gap(GapKind::FailedKeyTrial),
+        applies: |it| {
+            reason(
+                it.happened(Circumstance::FixedKeys) || it.happened(Circumstance::FullStore),
+                "other keys worked. If the store holds only a limited set of keys, add `fixed_keys = true` under [node]",
             )
         },
     },
     Excuse {
         kind: ExcuseKind::AllowedRejection,
         covers: &[Request],
-        when: "The final reads of an unacknowledged fresh key got its write's rejection, or one of the healthy cluster. Or the store stopped accepting fresh keys, but not other writes, and not at a restart. Or a follower gave a server error as it did before the faults, or a rejection that differs from a healthy one only in its message.",
+        when: "The final reads of an unacknowledged fresh key got its write's rejection, or one of the healthy cluster. Or a follower gave a server error as it did before the faults, or a rejection that differs from a healthy one only in its message.",
         effect: Effect::Allowed,
         applies: |it| {
             let text = match it.incident?.circumstance {
                 Circumstance::AbsentKey => "the key need not exist, and that rejection is not new",
-                Circumstance::FullStore => "the store may be full",
                 Circumstance::Follower => "it counts as a follower",
                 _ => return None,
             };
@@ -174,7 +185,7 @@ static INCIDENT_EXCUSES: [Excuse; 7] = [
 ];
 
 /// The rules for all other failures. The first that applies is used.
-static EXCUSES: [Excuse; 29] = [
+static EXCUSES: [Excuse; 30] = [
     Excuse {
         kind: ExcuseKind::SafetyOnly,
         covers: &[NotReady, Probe, FinalReads, LastWrite],
@@ -227,12 +238,12 @@ static EXCUSES: [Excuse; 29] = [
     Excuse {
         kind: ExcuseKind::UnusualResponses,
         covers: &[Anomaly, Divergence],
-        when: "The violation vanishes if the operations with [unusual responses](protocols.md#unusual-responses) are indeterminate.",
+        when: "The violation vanishes under one [reading](protocols.md#unusual-responses) of the responses.",
         effect: Effect::Gap(GapKind::UnreadableResponses),
         applies: |it| {
             reason(
                 it.has_unusual_responses,
-                "the system file does not say what an unusual response means",
+                "the system file does not say what some responses mean",
             )
         },
     },
@@ -343,6 +354,29 @@ static EXCUSES: [Excuse; 29] = [
             };
             it.doubt(DoubtKind::ExpiredLogin)
                 .filter(|_| it.own_attempts().all(is_rejected))
+        },
+    },
+    Excuse {
+        kind: ExcuseKind::Refused,
+        covers: &[Probe, FinalReads, LastWrite, Degraded, Outage],
+        when: "A node throttled the client or denied its login, as with HTTP's 429, 401 or 403, and there is no lasting error.",
+        effect: NOT_SHOWN,
+        applies: |it| {
+            let requests = &it.run.requests;
+            let is_refused = match it.failure {
+                Some(Failure::Outage { outage, .. }) => requests.of(Stage::Main).any(|one| {
+                    one.is_refused && one.last_at >= outage.at && one.first_at <= outage.at + outage.lasted_ns
+                }),
+                // The last attempt at a node may have lost its response.
+                _ => it.own_attempts().any(|last| {
+                    let mut own = it.attempts.iter().filter(|one| one.node == last.node);
+                    !last.is_server_error() && own.any(|one| one.is_refused)
+                }),
+            };
+            reason(
+                is_refused && it.lasting_errors().next().is_none(),
+                "a quota may be used up, or a token may have expired. Lower --rate, or get a token with `login` under [client]",
+            )
         },
     },
     Excuse {
@@ -589,6 +623,11 @@ pub(crate) fn find_excuse(suspect: &Suspect<'_>) -> Option<(&'static Excuse, Str
 }
 
 impl Incident {
+    /// Whether a rule keeps this incident from being a violation.
+    pub fn is_excused(&self) -> bool {
+        find_excuse(&Suspect::of_incident(&Default::default(), self)).is_some()
+    }
+
     /// Whether a run with this incident can still be valid.
     pub fn is_allowed(&self) -> bool {
         find_excuse(&Suspect::of_incident(&Default::default(), self))

@@ -17,7 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::common::{self, chance_percent};
 use crate::options::Options;
 use crate::situation::Situation;
-use crate::transactions::{commits, step, transaction_call};
+use crate::transactions::{commits, step, steps_named, transaction_call};
 use crate::workload::{Call, MinimumCoverage, Workload};
 
 const ACCOUNTS: usize = 6;
@@ -97,6 +97,11 @@ impl Workload for Bank {
     }
 
     fn situations(&self, history: &History) -> Vec<Situation> {
-        commits(history)
+        // A store that keeps nothing has the right total too.
+        let balances = Situation::of_successes("reads that found a balance", history, |one| {
+            steps_named("r", &one.completion.value)
+                .any(|(_, balance)| !matches!(balance, Value::Nil | Value::Int(0)))
+        });
+        commits(history).into_iter().chain([balances]).collect()
     }
 }

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::time::SystemTime;
 
-use perjury_verdict::responses::Form;
+use perjury_verdict::responses::{Ambiguity, Form};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -218,6 +218,15 @@ pub struct Details {
     /// Whether the node did not accept the login.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_denied: bool,
+    /// Whether the node limits the client's rate, or its quota is used up.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_throttled: bool,
+    /// Why the result is no evidence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ambiguity: Option<Ambiguity>,
+    /// Whether the operation found nothing. Only the clients' process needs that.
+    #[serde(skip)]
+    pub is_empty: bool,
     /// Why `login` failed, if the client needed it; empty if it succeeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub login: Option<String>,

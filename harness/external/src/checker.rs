@@ -92,8 +92,20 @@ pub(super) fn run_own_checker(
         context.events.send(perjury_engine::Event::Running(&interrupter));
     }
     let history = &finished.history;
-    let (verdict, lines) = run_until(system_file, table, history, limit, &interrupted)
-        .unwrap_or_else(|why| (Verdict::Unknown, vec![why]));
+    let run = |history: &History| {
+        run_until(system_file, table, history, limit, &interrupted)
+            .unwrap_or_else(|why| (Verdict::Unknown, vec![why]))
+    };
+    let (mut verdict, mut lines) = run(history);
+    if verdict == Verdict::Invalid
+        && let Some(certain) = finished.responses.without_ambiguous(history)
+        && run(&certain).0 != Verdict::Invalid
+    {
+        let why = finished
+            .responses
+            .describe_ambiguity(history, &Default::default());
+        (verdict, lines) = (Verdict::Unknown, vec![why]);
+    }
     finished.observations.interrupted |= interrupted.load(Ordering::Relaxed);
     let witness =
         (verdict == Verdict::Invalid && lines.len() > 1).then(|| Witness::from_story(lines.clone()));

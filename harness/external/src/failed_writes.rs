@@ -4,10 +4,12 @@
 use std::collections::HashMap;
 
 use perjury_core::words::{error_suffix, sanitize};
-use perjury_core::{Finding, History, Operation, Outcome, Verdict, Witness};
-use perjury_verdict::responses::{Entry, read_by, written_by};
+use perjury_core::{Finding, Function, History, Key, Operation, Outcome, Value, Verdict, Witness};
 
 const MAX_WITNESSES: usize = 10;
+
+/// A key and one of its values.
+type Entry<'h> = (Option<&'h Key>, &'h Value);
 
 /// The finding about such writes, if there are any. `file` is the system file.
 pub fn find(history: &History, file: &str) -> Option<Finding> {
@@ -44,6 +46,48 @@ pub fn find(history: &History, file: &str) -> Option<Finding> {
     let witnesses = seen.into_iter().take(MAX_WITNESSES).map(witness).collect();
     let finding = Finding::new("failed writes", Verdict::Invalid, sentence, String::new());
     Some(finding.with_evidence(history.operations.len() as u64, witnesses))
+}
+
+/// The steps of a transaction that are called one of `names`.
+fn steps<'h>(transaction: &'h Value, names: &[&str]) -> Vec<Entry<'h>> {
+    let step = |step: &'h Value| match elements(step) {
+        [Value::Text(name), Value::Text(key), value] if names.contains(&&**name) => Some((Some(key), value)),
+        _ => None,
+    };
+    elements(transaction).iter().filter_map(step).collect()
+}
+
+fn elements(value: &Value) -> &[Value] {
+    match value {
+        Value::List(elements) => elements,
+        value => std::slice::from_ref(value),
+    }
+}
+
+/// What an operation writes. Increments and deletes are left out: a read does not identify which of them it saw.
+fn written_by(write: &Operation) -> Vec<Entry<'_>> {
+    let key = write.key.as_ref();
+    match (&write.f, &write.argument) {
+        (Function::Txn, transaction) => steps(transaction, &["w", "append"]),
+        (Function::Cas, pair) => Vec::from_iter(elements(pair).get(1).map(|new| (key, new))),
+        (Function::Write | Function::Append | Function::Add, value) => vec![(key, value)],
+        _ => Vec::new(),
+    }
+}
+
+/// The result of each read in an operation.
+fn results_of(read: &Operation) -> Vec<Entry<'_>> {
+    match read.f {
+        Function::Txn => steps(&read.completion.value, &["r"]),
+        Function::Read => vec![(read.key.as_ref(), &read.completion.value)],
+        _ => Vec::new(),
+    }
+}
+
+/// The values and the elements of lists that an operation read.
+fn read_by(read: &Operation) -> impl Iterator<Item = Entry<'_>> {
+    let results = results_of(read).into_iter();
+    results.flat_map(|(key, value)| elements(value).iter().map(move |element| (key, element)))
 }
 
 fn witness(((key, value), write, read): (Entry<'_>, &Operation, &Operation)) -> Witness {

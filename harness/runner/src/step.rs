@@ -7,6 +7,7 @@ use perjury_core::{Quorum, Value};
 use perjury_nemesis::{Node, ResolvedFault};
 use perjury_verdict::HarnessError;
 use perjury_verdict::requests::Contact;
+use perjury_verdict::responses::Ambiguity;
 pub use perjury_verdict::{ClusterView, FaultEffect, FaultRecord, Notice, Phase};
 use perjury_workloads::{Call, Gap};
 
@@ -83,6 +84,10 @@ pub struct Receipt {
     pub variant: usize,
     /// The number of the response's form.
     pub form: Option<u16>,
+    /// Why its result is no evidence.
+    pub ambiguity: Option<Ambiguity>,
+    /// Whether the node denied the client's login, or throttled it.
+    pub is_refused: bool,
 }
 
 /// An input of the runner.

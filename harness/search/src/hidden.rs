@@ -33,7 +33,7 @@ pub(crate) fn find(
         may_check.then(|| checks::check(&environment, test, history, &options).ok())?
     };
     let properties = masked_properties(verdict, is_known);
-    let certain = evidence.responses.without_unusual(&evidence.history);
+    let certain = evidence.responses.without_doubted(&evidence.history);
     check_past(
         &test.workload,
         certain.as_ref().unwrap_or(&evidence.history),

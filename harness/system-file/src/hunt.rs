@@ -7,6 +7,7 @@ use perjury_nemesis::paced::Ingredient;
 use perjury_verdict::NamedFailure;
 use perjury_verdict::failure_kinds::CRASH;
 
+use super::RequestTemplate;
 use super::check::Validator;
 use super::keys::{self, HUNT};
 use super::read::{Item, Key, SystemFileReader, find_nearest};
@@ -96,6 +97,16 @@ impl SystemFileReader<'_> {
 impl Validator<'_> {
     pub(super) fn check_hunt(&mut self) {
         let file = self.system_file;
+        let logins = file.clients.login.iter().flat_map(RequestTemplate::templates);
+        for text in logins.chain(&file.clients.renew_login) {
+            for name in file.hunt.settings.keys().filter(|name| text.template.uses(name)) {
+                let problem = format!(
+                    "a login sends the setting {name}, whose values every hunt would print\n\
+                     hint: remove it from [hunt.settings], and pass it with --set"
+                );
+                self.add_problem(Some(text.line), problem);
+            }
+        }
         let names: Vec<&str> = (CATALOGUE.iter().map(|nemesis| nemesis.name))
             .chain(file.faults.iter().map(|fault| &*fault.name))
             .chain(perjury_workloads::all().map(|workload| workload.name))

@@ -527,7 +527,7 @@ pub(super) const CLIENT: &[Key] = &[
     Key {
         name: "compare_responses",
         kind: Kind::Boolean,
-        about: "Whether a violation is unknown if it rests on a response of an unusual form. Set it to false if all forms are normal. Default: true.",
+        about: "Whether a violation has to hold under every reading of the responses. Set it to false if all mean what they seem to. Default: true.",
         example: r#"false"#,
     },
     Key {

@@ -13,7 +13,7 @@ use regex::{Captures, Regex};
 use crate::framework::{Sandbox, USAGE};
 
 tests! {
-    []: no_marker_survives_in_a_file_or_a_text, ordinary_values_damage_nothing, results_that_equal_a_cookie_or_a_header_are_kept, log_patterns_see_the_original_line;
+    []: no_marker_survives_in_a_file_or_a_text, ordinary_values_damage_nothing, results_lose_cookies_and_header_values, unquoted_words_of_a_setup_are_credentials, a_hunt_cannot_vary_a_login, log_patterns_see_the_original_line;
     [Python]: no_marker_reaches_an_output;
 }
 
@@ -162,7 +162,11 @@ fn no_marker_reaches_an_output(sandbox: &Sandbox) {
             0,
             &["bug.regression.json --set s0=VALUE"],
         ),
-        sandbox.expect("regress out/bug.regression.json", USAGE, &["--set s0=VALUE"]),
+        sandbox.expect(
+            "regress out/bug.regression.json",
+            USAGE,
+            &["--set s0=VALUE", "--set s9=VALUE"],
+        ),
         sandbox.shell("python3 -m zipfile -e run.zip out/zip && grep -ra --exclude-dir=node-data '' out"),
     ];
     assert!(outcomes[8].stdout.contains("junit.xml"));
@@ -185,7 +189,7 @@ fn ordinary_values_damage_nothing() {
     );
 }
 
-fn results_that_equal_a_cookie_or_a_header_are_kept() {
+fn results_lose_cookies_and_header_values() {
     let (secrets, _) = secrets_of(
         "",
         "headers = { A = 'invoice-1', Authorization = 'Bearer Qj7-token' }",
@@ -196,18 +200,44 @@ fn results_that_equal_a_cookie_or_a_header_are_kept() {
         key: "k1".into(),
         value: Value::Nil,
     };
-    for (text, is_kept) in [("invoice-1", true), ("invoice-2", true), ("Qj7-token", false)] {
-        let answer = Answer::Ok {
+    for (text, is_doubtful) in [("invoice-1", true), ("invoice-2", true), ("Qj7-token", false)] {
+        let mut answer = Answer::Ok {
             value: text.into(),
             version: None,
             term: 0,
             quorum: None,
         };
-        let Answer::Ok { value, .. } = secrets.mask_answer(&call, answer) else {
+        assert_eq!(secrets.mask_answer(&call, &mut answer), is_doubtful, "{text}");
+        let Answer::Ok { value, .. } = answer else {
             panic!("it stays a success");
         };
-        assert_eq!(value == text.into(), is_kept, "{value:?}");
+        assert!(!value.to_string().contains(text), "{value}");
+        assert_eq!(secrets.unmask(&value), text.into());
     }
+}
+
+fn unquoted_words_of_a_setup_are_credentials() {
+    let (secrets, file) = secrets_of("setup = 'admin --new hunter'", "setup = 'POST /unlock/sesame'");
+    let stored = secrets.redact_file(&file.text, |_| true);
+    assert!(
+        stored.contains("admin --new REDACTED") && stored.contains("POST /REDACTED/REDACTED"),
+        "{stored}"
+    );
+    assert_eq!(
+        secrets.redact("cannot unlock: POST /unlock/sesame"),
+        "cannot unlock: POST /REDACTED/REDACTED"
+    );
+}
+
+fn a_hunt_cannot_vary_a_login() {
+    let text = "[node]\nstart = 'kv {{ http.listen }}'\n[client]\nread = 'GET /{{ key }}'\n\
+                login = 'POST /login p={{ pin }}'\n[hunt.settings]\npin = ['4815', '1623']";
+    let settings = [("pin".to_owned(), "4815".to_owned())].into();
+    let error = SystemFile::parse("x.toml", "/".as_ref(), text, &settings).expect_err("it is rejected");
+    assert!(
+        error.to_string().contains("a login sends the setting pin"),
+        "{error}"
+    );
 }
 
 fn log_patterns_see_the_original_line() {

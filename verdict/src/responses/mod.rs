@@ -1,13 +1,13 @@
-//! The forms of the responses to a run's operations, and whether a violation rests on an unusual one.
+//! The forms of the responses to a run's operations, and whether a violation holds however they are read.
 //!
 //! A system may report a rejection in a way that its system file does not describe, such as `"success": false` with the status
-//! 200. No name or word is interpreted here. Forms are compared with each other, and with what the rest of the history shows.
+//! 200. No name or word is interpreted here.
 
-mod agreement;
-mod comparison;
+mod groups;
+mod readings;
 mod suggestion;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use perjury_core::anomaly::Classified;
@@ -17,8 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use crate::checked::Checked;
-pub use agreement::{Entry, read_by, written_by};
-use comparison::Comparison;
+use readings::{Groups, Readings};
 
 /// In a form, stands for the operation's result.
 pub const DATA: &str = "…";
@@ -31,6 +30,11 @@ pub const MASK: &str = "#";
 
 /// A counterexample quotes at most this many responses.
 const MAX_QUOTES: usize = 4;
+
+/// How many forms are tried one by one, to find one that a violation depends on.
+const MAX_EXAMPLES: usize = 8;
+
+const CONFIRM: &str = "this is a violation; to confirm that, add under [client]:\ncompare_responses = false";
 
 /// Whether a value is a flag, or commonly stands for "none". It is always a part of its form.
 pub fn is_default(value: &Json) -> bool {
@@ -80,6 +84,51 @@ impl Meaning {
             Meaning::Refused => "a failed condition",
             Meaning::Error => "an error",
         }
+    }
+}
+
+/// Why the result of one operation is no evidence, whatever its form.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Ambiguity {
+    /// It found nothing, and no other read has shown that its client was still logged in.
+    EndedLogin,
+    /// It found nothing under a name that an earlier step had returned.
+    LaterStep,
+    /// Its response links to a next page.
+    NextPage,
+    /// Two of its steps had the request's ID in the same header.
+    SharedRequestId,
+    /// It contained a cookie or another credential, which was replaced.
+    Redacted,
+}
+
+impl Ambiguity {
+    fn describe(self, f: &str) -> String {
+        let (problem, remedy) = match self {
+            Ambiguity::EndedLogin => (
+                "found nothing while its login may have ended",
+                "if a client without a login gets an error instead",
+            ),
+            Ambiguity::LaterStep => (
+                "found nothing under a name from an earlier step, which may have been replaced meanwhile",
+                "let that step's `fail` match the response. If it means that the key is absent",
+            ),
+            Ambiguity::NextPage => (
+                "returned a page with a link to the next one",
+                "request a larger page. If the list is complete",
+            ),
+            Ambiguity::SharedRequestId => (
+                "sent {{ request_id }} in the same header of two steps, so the service may have skipped the second",
+                "give each step's ID a suffix. If they have to be equal",
+            ),
+            Ambiguity::Redacted => {
+                return format!(
+                    "`{f}` returned a cookie or a credential, which was redacted\nhint: leave it out of the result"
+                );
+            }
+        };
+        format!("`{f}` {problem}\nhint: {remedy}, {CONFIRM}")
     }
 }
 
@@ -149,6 +198,9 @@ pub struct Responses {
     pub forms: Vec<SeenForm>,
     /// The form of each operation's last response.
     operations: FormNumbers,
+    /// The operations whose results are no evidence.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    ambiguous: BTreeMap<usize, Ambiguity>,
     /// How many of the first operations were made one at a time, and had the outcomes that a model expected.
     pub confirmed: usize,
     /// The system file's `ok`.
@@ -191,7 +243,9 @@ impl Responses {
     }
 
     /// Records the form of an operation's response. Its number counts from the end of `forms`, to which it is added later.
-    pub fn record(&mut self, operation: usize, form: Option<u16>) {
+    pub fn record(&mut self, operation: usize, form: Option<u16>, ambiguity: Option<Ambiguity>) {
+        self.ambiguous.remove(&operation);
+        self.ambiguous.extend(ambiguity.map(|one| (operation, one)));
         let numbers = &mut self.operations.0;
         if form.is_some() && numbers.len() <= operation {
             numbers.resize(operation + 1, 0);
@@ -220,6 +274,7 @@ impl Responses {
     pub fn truncated(&self, operations: usize) -> Self {
         let mut responses = self.clone();
         responses.operations.0.truncate(operations);
+        responses.ambiguous.retain(|id, _| *id < operations);
         responses
     }
 
@@ -232,28 +287,15 @@ impl Responses {
 
     /// Checks a history with `check`, and quotes the responses in its counterexamples.
     ///
-    /// After a violation, it checks again with the operations that got unusual responses as indeterminate. If there still is one, it
-    /// returns that, since it rests on ordinary responses. Otherwise it records that the first does not.
+    /// After a violation, it checks the readings of the responses. If all have one, it returns that of the first. Otherwise it records
+    /// that the violation is in doubt.
     pub fn check(&self, history: &History, check: &dyn Fn(&History) -> Vec<Classified>) -> Checked {
         let mut findings = check(history);
         let mut doubt = None;
-        if is_invalid(&findings) && !self.skips_comparison {
-            let comparison = Comparison::new(self, history);
-            let ([likely, other], all) = (comparison.readings(), comparison.doubted());
-            let check_without = |groups| check(&without_outcomes(history, comparison.operations(groups)));
-            match (!all.is_empty()).then(|| check_without(&all)) {
-                Some(remaining) if is_invalid(&remaining) => findings = remaining,
-                Some(_) => {
-                    let is_likely = other.is_subset(&likely)
-                        || !likely.is_empty() && !is_invalid(&check_without(&likely));
-                    let witnesses = findings.iter().flat_map(|finding| &finding.witnesses);
-                    let shown = witnesses
-                        .flat_map(|witness| &witness.operations)
-                        .map(|one| one.id)
-                        .collect();
-                    doubt = Some(comparison.describe(if is_likely { &likely } else { &other }, &shown));
-                }
-                None => {}
+        if is_invalid(&findings) {
+            match self.check_readings(history, &findings, check) {
+                Ok(proven) => findings = proven.unwrap_or(findings),
+                Err(message) => doubt = Some(message),
             }
         }
         let mut checked = Checked::from(findings);
@@ -273,12 +315,101 @@ impl Responses {
         checked
     }
 
-    /// The history in which all operations with unusual responses are indeterminate, if there are any.
-    pub fn without_unusual(&self, history: &History) -> Option<History> {
-        let comparison = Comparison::new(self, history);
-        let all = comparison.doubted();
-        (!all.is_empty() && !self.skips_comparison)
-            .then(|| without_outcomes(history, comparison.operations(&all)))
+    /// The findings under the first reading, unless that doubts nothing; or why one reading has no violation.
+    fn check_readings(
+        &self,
+        history: &History,
+        findings: &[Classified],
+        check: &dyn Fn(&History) -> Vec<Classified>,
+    ) -> Result<Option<Vec<Classified>>, String> {
+        let witnesses = findings.iter().flat_map(|finding| &finding.witnesses);
+        let shown = BTreeSet::from_iter(
+            witnesses
+                .flat_map(|witness| &witness.operations)
+                .map(|one| one.id),
+        );
+        let unambiguous = self.without_ambiguous(history);
+        let base = unambiguous.as_ref().map(check);
+        if base.as_ref().is_some_and(|findings| !is_invalid(findings)) {
+            return Err(self.describe_ambiguity(history, &shown));
+        }
+        if self.skips_comparison {
+            return Ok(base);
+        }
+        let (history, readings) = (
+            unambiguous.as_ref().unwrap_or(history),
+            Readings::new(self, history),
+        );
+        let mut proven = None;
+        let mut holds = |doubted: &Groups| {
+            let findings = (!doubted.is_empty())
+                .then(|| check(&without_outcomes(history, readings.operations(doubted))));
+            let holds = findings.as_deref().is_none_or(is_invalid);
+            proven = proven.take().or(findings.filter(|_| holds));
+            holds
+        };
+        let Some(trusted) = readings.find_legal(&mut holds) else {
+            return Ok(proven.or(base));
+        };
+        let doubted = readings.doubted(&trusted);
+        let mut examples = Vec::from_iter(doubted.iter().copied());
+        examples.sort_by_key(|index| {
+            !readings.groups[*index]
+                .operations
+                .iter()
+                .any(|id| shown.contains(id))
+        });
+        let needed = examples
+            .iter()
+            .take(MAX_EXAMPLES)
+            .find(|index| holds(&(&doubted - &[**index].into())));
+        let pair = needed.or(examples.first()).and_then(|index| {
+            let group = &readings.groups[*index];
+            Some((
+                group,
+                readings
+                    .rival(group, &trusted)
+                    .or(readings.contrast(group, &trusted))?,
+            ))
+        });
+        Err(match pair {
+            Some((group, other)) => suggestion::describe(&readings.groups, group, other, self.ok.as_deref()),
+            None => format!("the responses have several forms\nhint: if all are normal, {CONFIRM}"),
+        })
+    }
+
+    fn ambiguous(&self, history: &History) -> impl Iterator<Item = (usize, Ambiguity)> {
+        let all = self
+            .ambiguous
+            .range(..history.operations.len())
+            .map(|(id, one)| (*id, *one));
+        all.filter(|(_, one)| !self.skips_comparison || *one == Ambiguity::Redacted)
+    }
+
+    /// The history in which the operations with an [`Ambiguity`] are indeterminate, if there are any.
+    pub fn without_ambiguous(&self, history: &History) -> Option<History> {
+        self.ambiguous(history).next()?;
+        Some(without_outcomes(
+            history,
+            self.ambiguous(history).map(|(id, _)| id),
+        ))
+    }
+
+    /// Why those are no evidence. `shown` are the operations of a counterexample.
+    pub fn describe_ambiguity(&self, history: &History, shown: &BTreeSet<usize>) -> String {
+        let example = self.ambiguous(history).max_by_key(|(id, _)| shown.contains(id));
+        example.map_or(String::new(), |(id, one)| {
+            one.describe(history.operations[id].f.name())
+        })
+    }
+
+    /// The history in which the operations that any reading doubts are indeterminate, if there are any.
+    pub fn without_doubted(&self, history: &History) -> Option<History> {
+        let readings = Readings::new(self, history);
+        let doubted = readings.doubted(&readings.certain());
+        let by_form = readings.operations(&doubted).filter(|_| !self.skips_comparison);
+        let all = BTreeSet::from_iter(by_form.chain(self.ambiguous(history).map(|(id, _)| id)));
+        (!all.is_empty()).then(|| without_outcomes(history, all.into_iter()))
     }
 
     fn quote(&self, history: &History, finding: &mut Finding) {
@@ -326,7 +457,7 @@ fn without_outcomes(history: &History, operations: impl Iterator<Item = usize>) 
         operation.process = process;
         let completion = &mut operation.completion;
         (completion.outcome, completion.value) = (Outcome::Info, operation.argument.clone());
-        (completion.error, completion.version) = (Some("unusual response".into()), None);
+        (completion.error, completion.version) = (Some("ambiguous response".into()), None);
     }
     history
 }

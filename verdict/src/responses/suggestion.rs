@@ -1,11 +1,12 @@
-//! Writes an `ok` that rejects the unusual forms of responses, and accepts all others.
+//! Describes the forms that leave a violation in doubt, with the `ok` that rejects each.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 
-use super::comparison::{Difference, Group, may_be_identity, values_of};
-use super::{DATA, Form, MASK, Meaning, VARIES, is_default};
+use super::groups::{Difference, Group, is_comparable, may_be_identity, values_of};
+use super::{CONFIRM, DATA, Form, MASK, Meaning, VARIES, is_default};
+use crate::words::plural;
 
 /// Begins the path of a mark of an earlier step. No expression reads that.
 pub(super) const STEP: &str = "step ";
@@ -89,7 +90,7 @@ fn reject((path, value): Difference<'_>, others: &[&Group<'_>]) -> Option<String
 
 /// A condition that rejects a group by one of its differences, and accepts the others. It applies to all responses if it can, or
 /// else to those of the same operation, or of the same status too.
-pub(super) fn condition(
+fn condition(
     group: &Group<'_>,
     differences: &[Difference<'_>],
     others: &[&Group<'_>],
@@ -156,8 +157,90 @@ pub(super) fn condition(
     candidates.into_iter().min().map(|(_, condition)| condition)
 }
 
-/// The end of the hint, with the line for the system file.
-pub(super) fn line(example: &Form, ok: Option<&str>, conditions: BTreeSet<String>) -> String {
+/// Two forms of which one may be a rejection, and a hint for each possibility.
+pub(super) fn describe(
+    groups: &[Group<'_>],
+    doubted: &Group<'_>,
+    other: &Group<'_>,
+    ok: Option<&str>,
+) -> String {
+    let are_rivals = is_comparable(doubted.form, other.form);
+    let is_open = are_rivals && !other.form.is_declared;
+    let (first, second) = match is_open && doubted.count > other.count {
+        true => (doubted, other),
+        false => (other, doubted),
+    };
+    let (f, meaning) = (&second.form.f, second.form.meaning.words());
+    let problem = match are_rivals {
+        true => format!("two kinds of responses to `{f}` were taken for {meaning}"),
+        false => format!("a response to `{f}` was taken for {meaning}, but may be a rejection"),
+    };
+    let [one, two] =
+        [first, second].map(|group| format!("({}): {}", plural(group.count, "time"), group.form));
+    let rule =
+        |rejected: &Group<'_>, accepted| line(rejected.form, ok, conditions(groups, rejected, accepted));
+    let alternative = is_open.then(|| format!("\nhint: if the first is, {}", rule(first, second)));
+    format!(
+        "{problem}\nfirst {one}\nsecond {two}\nhint: if both are normal, {CONFIRM}\n\
+         hint: if the second is a rejection, which is then not checked, {}{}",
+        rule(second, first),
+        alternative.unwrap_or_default()
+    )
+}
+
+/// The conditions that reject a group, and those that differ from their peers in the same way.
+fn conditions(groups: &[Group<'_>], example: &Group<'_>, accepted: &Group<'_>) -> BTreeSet<String> {
+    let mut differences = example.differences(accepted);
+    // An absent key may get an error, which has nothing in common with the example.
+    let has_value =
+        |group: &&Group<'_>| group.form.f == example.form.f && group.form.meaning == Meaning::Value;
+    if let Some(found) = groups
+        .iter()
+        .find(has_value)
+        .filter(|_| accepted.form.is_error && !example.form.is_error)
+    {
+        differences = example.differences(found);
+    }
+    // A rejection may lack a version, and so does an absent key.
+    let is_zero = |(_, value): &Difference<'_>| value.is_some_and(|value| *value == 0);
+    if !differences.iter().all(is_zero) {
+        differences.retain(|one| !is_zero(one));
+    }
+    let all = groups.iter().filter(|group| group.form.meaning != Meaning::Error);
+    let peers = |group: &Group<'_>| {
+        let is_peer =
+            |other: &&Group<'_>| is_comparable(other.form, group.form) && other.marks != group.marks;
+        Vec::from_iter(all.clone().filter(is_peer))
+    };
+    let shared = |group: &Group<'_>| {
+        let is_shared = |(path, value): &Difference<'_>| {
+            let is_distinct = value.is_some()
+                && peers(group)
+                    .iter()
+                    .any(|peer| peer.marks.get(*path) != *value && peer.form.status == group.form.status);
+            group.marks.get(*path) == *value
+                && (is_distinct || group.is_response_of(example) || example.is_response_of(group))
+        };
+        Vec::from_iter(differences.iter().copied().filter(is_shared))
+    };
+    let (rejected, others): (Vec<_>, Vec<_>) = all.clone().partition(|group| {
+        let is_like = !group.form.is_declared
+            && group.form.status == example.form.status
+            && group.marks != accepted.marks;
+        is_like && !shared(group).is_empty()
+    });
+    let is_success = matches!(accepted.form.meaning, Meaning::Done | Meaning::Value);
+    let is_doubted =
+        |group: &&Group<'_>| (!is_success || group.marks != accepted.marks) && !peers(group).is_empty();
+    let doubted = Vec::from_iter(all.clone().filter(is_doubted));
+    let conditions = rejected
+        .into_iter()
+        .filter_map(|group| condition(group, &shared(group), &others, &doubted));
+    conditions.collect()
+}
+
+/// The end of a hint, with the line for the system file.
+fn line(example: &Form, ok: Option<&str>, conditions: BTreeSet<String>) -> String {
     // Only the operations of models are refused, apart from these, and `refused` comes before `ok`.
     if example.meaning == Meaning::Refused && !["cas", "acquire", "release"].contains(&&*example.f) {
         return "and the model need not explain it, let `fail` under [client] match it".to_owned();

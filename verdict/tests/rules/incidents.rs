@@ -14,7 +14,7 @@ const INCIDENT_CASES: [(Circumstance, ExcuseKind, [RunOutcome; 2]); 6] = {
             [Valid, Invalid],
         ),
         (Circumstance::CrashingFault, ExcuseKind::MayCrash, [Valid, Valid]),
-        (Circumstance::FixedKeys, ExcuseKind::FixedKeys, [Valid, Valid]),
+        (Circumstance::FixedKeys, ExcuseKind::FixedKeys, [Unknown, Unknown]),
         (
             Circumstance::StartedAlone,
             ExcuseKind::StartedAlone,

@@ -23,6 +23,7 @@ pub fn add(run: &mut Observations, stage: Stage, node: u16, ending: Ending) {
         responder: None,
         f: (!is_probe).then(|| "read".to_owned()),
         variant: 0,
+        is_refused: false,
         is_known_size: true,
         ending,
         contact: Contact::Responded,

@@ -102,7 +102,7 @@ fn verdict(steps: &[Step], is_declared: bool) -> Summary {
         }));
         forms[index].count += 1;
         forms[index].probes += u64::from(body["has_default"] == true);
-        responses.record(id, Some(index as u16));
+        responses.record(id, Some(index as u16), None);
     }
     responses.forms = forms;
     let responses: Responses = serde_json::from_value(json!(responses)).unwrap();
@@ -127,7 +127,8 @@ fn assert_suggests(steps: &[Step], line: &str) {
         (RunOutcome::Unknown, ExcuseKind::UnusualResponses)
     );
     assert!(summary.excused[0].is_unresolved);
-    assert_eq!(summary.coverage.missing[0].lines().last(), Some(line));
+    let message = &summary.coverage.missing[0];
+    assert!(message.lines().any(|own| own == line), "{message}");
 }
 
 #[test]
@@ -224,7 +225,7 @@ fn the_only_empty_result_or_refusal_is_unusual_if_it_also_rejects_a_write() {
 fn a_loss_stays_invalid_if_an_absent_key_looks_like_the_write_of_a_new_one() {
     let existed = |flag: bool| json!({"existed": flag});
     let mut steps = rounds(|value| existed(value > 1));
-    for value in (OTHER_KEYS..).step_by(2).take(6) {
+    for value in (OTHER_KEYS..).step_by(2).take(20) {
         steps.extend([
             ("write", json!(value), existed(false)),
             ("read", json!(value), found()),
@@ -263,7 +264,7 @@ fn a_read_that_timed_out_is_unusual_even_if_all_such_writes_took_effect() {
         for (value, body) in (31..).zip(&timeouts) {
             steps.extend([("write", json!(value), ack()), timeout(body)]);
         }
-        assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
+        assert_eq!(verdict(&steps, false).outcome, RunOutcome::Unknown);
     }
 }
 
@@ -320,7 +321,12 @@ fn a_violation_among_ordinary_responses_stays_invalid_and_quotes_them() {
         (f, value, body)
     };
     let mut wiped = Vec::from_iter(rounds(|_| ack()).into_iter().map(|step| in_term(1, step)));
-    wiped.push(in_term(2, ("read", Value::Null, found())));
+    let later = [
+        ("read", Value::Null, found()),
+        ("write", json!(31), ack()),
+        ("read", json!(31), found()),
+    ];
+    wiped.extend(later.map(|step| in_term(2, step)));
     for steps in [wiped, with_lost_write(ack()), after_rejection.concat(), emptied] {
         let summary = verdict(&steps, false);
         assert_eq!(summary.outcome, RunOutcome::Invalid);

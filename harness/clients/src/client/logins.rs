@@ -4,13 +4,13 @@
 //! from the same user, and perhaps from the same session. So each attempt works on a copy of its client's login.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use perjury_runtime::Instant;
 use serde_json::Value as Json;
 
-use crate::message::Response;
+use crate::message::{Request, Response};
 use crate::protocol::http::Jar;
 
 /// The least time between two logins. Any error of a request may be about its session, and a lasting one looks the same.
@@ -52,12 +52,17 @@ struct Latest {
 
 /// Clones share their logins.
 #[derive(Clone, Debug, Default)]
-pub struct Logins(Arc<Mutex<HashMap<usize, Latest>>>);
+pub struct Logins(Arc<Mutex<HashMap<usize, Latest>>>, Arc<Mutex<Option<Request>>>);
 
 impl Logins {
     fn with<T>(&self, client: usize, act: impl FnOnce(&mut Latest) -> T) -> T {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         act(all.entry(client).or_default())
+    }
+
+    /// The last read of any client that found something.
+    pub(super) fn known_read(&self) -> MutexGuard<'_, Option<Request>> {
+        self.1.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Copies a client's login, unless another thread is renewing it. If it has no session, the caller has to renew it and `save` that.

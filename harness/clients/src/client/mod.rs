@@ -5,20 +5,22 @@ mod session;
 mod steps;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 use perjury_runtime::{Instant, wall_clock};
 use perjury_verdict::requests::Contact;
+use perjury_verdict::responses::Ambiguity;
 use perjury_workloads::kafka::WATCH;
 use perjury_workloads::scan::{DELETE_RANGE, SCAN};
 use perjury_workloads::table;
 use serde_json::Value as Json;
 
 use super::meaning::{
-    Decision, Forms, MAX_QUOTED_CHARS, Outcome, Rules, Sample, answer_context, credentials_in,
-    history_result, is_compacted, is_progress, is_read, normalize, with_reads,
+    Decision, Forms, MAX_QUOTED_CHARS, Outcome, Purpose, Rules, Sample, answer_context, credentials_in,
+    history_result, is_compacted, is_nothing, is_progress, is_read, normalize, with_reads,
 };
 use super::message::{Details, Mistake, NO_LEADER, PRECONDITION, RawExchange, Request, Response};
 use super::preview::sends_bare_value;
@@ -38,9 +40,6 @@ pub use session::Session;
 
 /// The error of a transaction that `--aborts` rolled back.
 const ROLLED_BACK: &str = "rolled back on purpose";
-
-/// The error of an operation that found nothing, in a session that may have ended.
-const MAYBE_HIDDEN: &str = "not found, perhaps because the session has ended";
 
 /// Performs operations as a system file defines them.
 #[derive(Clone, Copy)]
@@ -72,9 +71,6 @@ struct Transcript {
     is_preparation: bool,
     /// The outlines of the responses to the earlier steps.
     steps: Vec<Json>,
-    /// Whether the client's session may have ended, and whether a result then rested on "not found".
-    may_be_logged_out: bool,
-    may_be_hidden: bool,
 }
 
 /// The place of a request among the steps of an operation.
@@ -122,10 +118,7 @@ impl Transcript {
 impl TemplateClient<'_> {
     /// Performs an operation.
     pub fn carry_out(&self, request: &Request, connection: &mut dyn Connection) -> Response {
-        self.perform(request, connection, Transcript::default())
-    }
-
-    fn perform(&self, request: &Request, connection: &mut dyn Connection, mut log: Transcript) -> Response {
+        let mut log = Transcript::default();
         let began = wall_clock();
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
         let operation = self.system_file.clients.operations.get(&request.f);
@@ -143,10 +136,9 @@ impl TemplateClient<'_> {
             Some(action) => self.run_steps(request, action, connection, deadline, &mut log),
             None => Outcome::Failed(format!("the system file does not define `{}`", request.f)),
         };
-        let outcome = match log.may_be_hidden {
-            true => Outcome::Failed(MAYBE_HIDDEN.to_owned()),
-            false => outcome,
-        };
+        if let (Some(details), Some(action)) = (&mut log.details, variant) {
+            details.ambiguity = ambiguity_of(&request.f, action, details.is_empty, log.raws.last());
+        }
         self.respond(request, outcome, log, connection.last_contact(), began)
     }
 
@@ -531,10 +523,7 @@ impl TemplateClient<'_> {
         }
         // The steps of a table have responses of many forms, which say nothing about each other.
         if self.system_file.is_table(&request.f) {
-            log.details = Some(Details {
-                is_denied: reply.kind == StatusKind::Denied,
-                ..Details::default()
-            });
+            log.details = Some(details_of(reply));
             return rules.interpret(exchange).outcome;
         }
         let messages = messages_of(if role == Role::Last { &request.f } else { "" }, reply);
@@ -545,15 +534,14 @@ impl TemplateClient<'_> {
             None => rules.interpret(exchange),
         };
         self.hide_kept(&request.f, action, reply, &decision.outcome);
-        let is_evidence = match &decision.outcome {
-            Outcome::Failed(why) => why == PRECONDITION,
-            outcome => matches!(outcome, Outcome::Ok(_)) && role == Role::Last,
+        let is_absent = reply.kind == StatusKind::NotFound;
+        let is_empty = match &decision.outcome {
+            Outcome::Failed(why) => why == PRECONDITION && is_absent,
+            Outcome::Ok(result) => {
+                role == Role::Last && (is_absent || self.only_reads(request) && is_nothing(result))
+            }
+            _ => false,
         };
-        // RFC 9110, section 15.5.4: a server may hide what it forbids.
-        if is_evidence && log.may_be_logged_out && reply.kind == StatusKind::NotFound {
-            log.may_be_hidden = true;
-            return Outcome::Failed(MAYBE_HIDDEN.to_owned());
-        }
         let reply = last.as_ref().unwrap_or(reply);
         let sample = Sample {
             rules,
@@ -573,10 +561,56 @@ impl TemplateClient<'_> {
         log.details = Some(Details {
             form,
             new_form: new_form.flatten().map(Box::new),
-            is_denied: reply.kind == StatusKind::Denied,
-            ..Details::default()
+            is_empty,
+            ..details_of(reply)
         });
         decision.outcome
+    }
+
+    fn only_reads(&self, request: &Request) -> bool {
+        match Purpose::of_operation(self.system_file, &request.f) {
+            Purpose::Txn => request.value.as_array().into_iter().flatten().all(is_read),
+            purpose => purpose.reads(),
+        }
+    }
+}
+
+fn details_of(reply: &Reply) -> Details {
+    Details {
+        is_denied: reply.kind == StatusKind::Denied,
+        is_throttled: reply.kind == StatusKind::Throttled,
+        ..Details::default()
+    }
+}
+
+/// Why the result of an operation is no evidence, from its requests and its last response.
+fn ambiguity_of(
+    f: &str,
+    action: &RequestTemplate,
+    is_empty: bool,
+    last: Option<&RawExchange>,
+) -> Option<Ambiguity> {
+    let Exchange::Answered(reply) = &last?.got else {
+        return None;
+    };
+    let ids = action
+        .steps()
+        .flat_map(|step| &step.headers)
+        .filter(|(_, text)| text.template.uses(REQUEST_ID));
+    let ids = Vec::from_iter(ids.map(|(name, text)| (name.to_lowercase(), text.template.source())));
+    // RFC 8288, section 3.3. A consumer continues at its own offset.
+    let is_next = |link: &String| link.replace(['"', ' '], "").to_lowercase().contains(";rel=next");
+    if ids.len() > BTreeSet::from_iter(&ids).len() {
+        Some(Ambiguity::SharedRequestId)
+    } else if is_empty
+        && reply.error.is_some()
+        && action.kept_earlier().any(|name| action.text.template.uses(name))
+    {
+        Some(Ambiguity::LaterStep)
+    } else {
+        let is_page =
+            !matches!(f, "poll" | "dequeue" | WATCH) && reply.headers.get("link").is_some_and(is_next);
+        is_page.then_some(Ambiguity::NextPage)
     }
 }
 

@@ -6,10 +6,12 @@ use minijinja::context;
 use minijinja::value::Serde;
 use perjury_runtime::{Instant, wall_clock};
 use perjury_system_file::{LOGIN, PROCESS};
+use perjury_verdict::responses::Ambiguity;
+use perjury_workloads::kafka::WATCH;
 
 use super::logins::{Login, Logins};
-use super::{MAYBE_HIDDEN, TemplateClient, Transcript};
-use crate::meaning::Outcome;
+use super::{TemplateClient, Transcript};
+use crate::meaning::{Forms, Outcome};
 use crate::message::{Details, Mistake, Request, Response, is_unsent};
 use crate::protocol::Connection;
 use crate::protocol::http::Jar;
@@ -82,36 +84,81 @@ impl Session {
             }
             login = response.details;
         }
-        let rest = || Request {
-            timeout_ms: request
-                .timeout_ms
-                .saturating_sub(began.elapsed().as_millis() as u64),
-            ..request.clone()
-        };
+        let deadline = began + Duration::from_millis(request.timeout_ms);
+        let mut response = self.send(client, request, connection, deadline);
+        if response.details.as_ref().is_some_and(|details| details.is_empty) {
+            self.find_witness(client, request, &mut response, connection, deadline);
+        } else if response.ok && client.only_reads(request) && !["dequeue", WATCH].contains(&&*request.f) {
+            *self.logins.known_read() = Some(request.clone());
+        }
+        self.learn_from(client, &mut response, login);
+        self.logins.save(owner, &self.login);
+        response
+    }
+
+    /// Performs an operation with the current login.
+    fn send(
+        &self,
+        client: TemplateClient<'_>,
+        request: &Request,
+        connection: &mut dyn Connection,
+        deadline: Instant,
+    ) -> Response {
         let context =
             context! { ..minijinja::Value::from(Serde(&self.login.kept)), ..client.context.clone() };
-        let log = Transcript {
-            may_be_logged_out: login.is_none()
-                && (self.login.may_renew() || request.delivery.restarts > self.login.restarts),
-            ..Transcript::default()
+        let request = Request {
+            timeout_ms: deadline.saturating_duration_since(Instant::now()).as_millis() as u64,
+            ..request.clone()
         };
-        let request = rest();
-        let mut response = match request.timeout_ms {
+        match request.timeout_ms {
             0 => Outcome::Failed("`login` used up the time".to_owned()).into_response(),
             _ => TemplateClient {
                 context: &context,
                 ..client
             }
-            .perform(&request, connection, log),
-        };
-        if response.fail.as_deref() == Some(MAYBE_HIDDEN) {
-            self.login.jar.end_session();
-            self.logins.save(owner, &self.login);
-            return self.carry_out(client, &rest(), connection);
+            .carry_out(&request, connection),
         }
-        self.learn_from(client, &mut response, login);
-        self.logins.save(owner, &self.login);
-        response
+    }
+
+    /// A server may hide what it forbids (RFC 9110, section 15.5.4), so an empty result counts only if the same session can still
+    /// read a known object. If only a new session can, the operation has failed.
+    fn find_witness(
+        &mut self,
+        client: TemplateClient<'_>,
+        request: &Request,
+        response: &mut Response,
+        connection: &mut dyn Connection,
+        deadline: Instant,
+    ) {
+        // The control node never gets these responses, so their forms must not take a number.
+        let (forms, known) = (Forms::default(), self.logins.known_read().clone());
+        let client = TemplateClient {
+            forms: &forms,
+            ..client
+        };
+        let finds_known = |session: &Self, connection: &mut dyn Connection| {
+            let witness = known
+                .as_ref()
+                .map(|read| session.send(client, read, connection, deadline));
+            witness
+                .is_some_and(|witness| witness.ok && witness.details.is_none_or(|details| !details.is_empty))
+        };
+        if finds_known(self, connection) {
+            return;
+        }
+        let details = response.details.get_or_insert_default();
+        details.ambiguity = Some(Ambiguity::EndedLogin);
+        let is_due = self.login.may_renew() || request.delivery.restarts > self.login.restarts;
+        if is_due && known.is_some() {
+            self.login.jar.end_session();
+            if self.log_in(client, request, connection).ok && finds_known(self, connection) {
+                details.ambiguity = None;
+                (response.ok, response.responded) = (false, Some(true));
+                response.fail = Some("found nothing, in a session that had ended".to_owned());
+            }
+        } else if request.delivery.restarts > self.login.restarts {
+            self.login.jar.end_session();
+        }
     }
 
     /// Notes what a response says about the session. `login` describes a login that preceded its request.

@@ -116,7 +116,10 @@ impl Forms {
     pub(crate) fn record(&self, sample: &Sample<'_>, secrets: &Secrets) -> Option<(u16, Option<Form>)> {
         let (rules, reply, meaning) = (sample.rules, sample.reply, sample.meaning(sample.decision));
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_data = rules.purpose.returns_data() && meaning != Meaning::Error;
+        // An `acquire` may return a fencing token.
+        let has_token = rules.purpose == Purpose::Acquire
+            && matches!(&sample.decision.outcome, Outcome::Ok(result) if integer(result) > Some(0));
+        let is_data = has_token || rules.purpose.returns_data() && meaning != Meaning::Error;
         let mut outliner = Outliner {
             values: table.fields.entry((rules.f.to_owned(), meaning)).or_default(),
             data: match rules.result {
@@ -228,7 +231,7 @@ impl Sample<'_> {
     }
 }
 
-fn is_nothing(result: &Json) -> bool {
+pub(crate) fn is_nothing(result: &Json) -> bool {
     match result {
         Json::Array(values) => values.iter().all(is_nothing),
         other => normalize(other.clone()).is_null(),

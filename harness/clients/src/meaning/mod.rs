@@ -21,7 +21,7 @@ use crate::protocol::{Exchange, Reply, conventions};
 pub use crate::protocol::conventions::rejection;
 pub use crate::purpose::Purpose;
 pub use forms::Forms;
-pub(crate) use forms::{Sample, credentials_in};
+pub(crate) use forms::{Sample, credentials_in, is_nothing};
 pub use offsets::Offsets;
 pub use results::{
     history_result, is_compacted, is_false, is_progress, is_read, oldest_revision, without_objects,

@@ -184,6 +184,8 @@ pub enum StatusKind {
     Denied,
     /// The server cannot serve for the moment.
     Busy,
+    /// The client has exceeded a rate or a quota.
+    Throttled,
     /// The server stopped waiting, and may still carry out the request.
     Pending,
     /// The operation's pattern does not match the text.
@@ -193,7 +195,7 @@ pub enum StatusKind {
 impl StatusKind {
     /// Whether it means "not now", whatever the body says.
     pub fn is_temporary(self) -> bool {
-        matches!(self, Self::Locked | Self::Busy | Self::Pending)
+        matches!(self, Self::Locked | Self::Busy | Self::Throttled | Self::Pending)
     }
 }
 
@@ -445,6 +447,8 @@ pub struct Protocol {
     pub keys: &'static [&'static str],
     /// Finds the mistakes in a file's requests, each with its line, or 0 if that is not known.
     pub check: fn(&SystemFile) -> Vec<(usize, String)>,
+    /// Whether its requests are those of HTTP.
+    pub is_http: bool,
     /// Whether its requests have headers.
     pub has_headers: bool,
     /// Whether a client keeps its connection between requests.
@@ -480,6 +484,7 @@ impl Protocol {
             content: |request| vec![request.to_owned()],
             keys: &[],
             check: |_| Vec::new(),
+            is_http: false,
             has_headers: false,
             keeps_connections: true,
             follows_leader: false,

@@ -43,7 +43,7 @@ pub fn validate(system_file: &SystemFile) -> Result<(), Problems> {
             // A failure between two steps would leave a session of another protocol in an unknown state.
             let key = match request {
                 _ if !request.earlier.is_empty() && !protocol.has_headers => "steps",
-                _ if !request.form.is_empty() && !scheme.contains("http") => "form",
+                _ if !request.form.is_empty() && !protocol.is_http => "form",
                 _ => continue,
             };
             problems.push((

@@ -159,10 +159,7 @@ fn servers(system_file: &SystemFile, layout: &Layout) -> BTreeSet<String> {
         .flat_map(RequestTemplate::steps)
         .chain(clients.create.iter().flatten());
     let mut texts = Vec::from_iter(requests.map(|request| &request.text).chain(&clients.setup));
-    if system_file
-        .client_scheme()
-        .is_some_and(|scheme| !scheme.contains("http"))
-    {
+    if Protocol::of(system_file).is_some_and(|protocol| !protocol.is_http) {
         texts.clear();
     }
     let (mut urls, mut servers) = (BTreeSet::new(), BTreeSet::new());

@@ -11,10 +11,11 @@ use perjury_nemesis::Node;
 use perjury_runner::{Answer, FinishedTest, Input, PROBE_KEY, Receipt};
 use perjury_verdict::UnreadableResponses;
 use perjury_verdict::requests::Contact;
+use perjury_verdict::responses::Ambiguity;
 use perjury_verdict::{DoubtKind, Phase};
-use perjury_workloads::Call;
 use perjury_workloads::kafka::{COMPACTED, LOG_TXN, WATCH, WATCH_MS};
 use perjury_workloads::table::{self, Step, TableWorkload};
+use perjury_workloads::{Call, Gap, GapKind};
 use serde_json::Value as Json;
 
 use super::objects::{Next, Objects};
@@ -324,6 +325,19 @@ impl Calls {
         self.responses.finish(finished);
         finished.set_objects(std::mem::take(&mut self.objects.created));
         finished.doubts.extend(self.objects.doubts(&self.system_file));
+        let has_other_result = |(f, results): &(&String, &[Json; 2])| {
+            let operation = self.model.as_ref().and_then(|model| model.operation(f));
+            operation.is_some_and(|one| one.history_result(&results[0]) != one.history_result(&results[1]))
+        };
+        if let Some((f, _)) = self.resends.other_results().find(has_other_result) {
+            let message = format!(
+                "two attempts of one `{f}` returned different results, and the model has checked only the first\n\
+                 hint: if the response to a resend has no result, let `ok` under [client] reject it"
+            );
+            finished
+                .coverage
+                .add_gaps([Gap::new(GapKind::NoResends, message)]);
+        }
         for doubt in finished
             .doubts
             .iter_mut()
@@ -355,7 +369,10 @@ impl Calls {
             .as_deref()
             .and_then(|node| node.parse().ok())
             .or(recipient);
-        let form = response.details.as_ref().and_then(|details| details.form);
+        let (details, may_expire) = (response.details.as_ref(), !self.system_file.clients.never_renews);
+        let (form, ambiguity) = details.map_or((None, None), |details| (details.form, details.ambiguity));
+        let is_refused =
+            details.is_some_and(|details| details.is_denied && may_expire || details.is_throttled);
         let contact = match response.responded {
             Some(true) if response.temporary => Contact::Busy,
             Some(true) => Contact::Responded,
@@ -363,15 +380,18 @@ impl Calls {
             None => Contact::NotStated,
         };
         let answer = self.conclude(call, response);
+        let is_unreadable = answer.is_err();
+        let mut answer = answer.unwrap_or_else(|unreadable| self.count_unreadable(call, unreadable));
+        let is_redacted = self.secrets.mask_answer(call, &mut answer);
         let receipt = Receipt {
             responder,
             contact,
-            is_unreadable: answer.is_err(),
+            is_unreadable,
             variant,
             form,
+            ambiguity: is_redacted.then_some(Ambiguity::Redacted).or(ambiguity),
+            is_refused,
         };
-        let answer = answer.unwrap_or_else(|unreadable| self.count_unreadable(call, unreadable));
-        let answer = self.secrets.mask_answer(call, answer);
         Some((
             Input::Reported {
                 attempt,

@@ -38,11 +38,13 @@ fn ending_of(report: &Report) -> Ending {
 pub(super) struct Exits {
     /// The faults, each with the time of its heal.
     faults: BTreeMap<u32, (ResolvedFault, Option<Instant>)>,
+    /// When each node last served a client.
+    pub served: BTreeMap<Node, Instant>,
     /// When `perjury try` last stopped a node.
     pub stopped_by_hand: Option<Instant>,
     /// Whether the trial of fresh keys is under way. It needs a node again after a crash, to see whether the keys caused that.
     pub is_in_trial: bool,
-    /// The exits that the rules allow.
+    /// The exits that the rules excuse.
     pub allowed: Vec<Incident>,
     /// The others.
     pub crashes: Vec<Exit>,
@@ -62,10 +64,11 @@ impl Exits {
         self.faults.insert(id, (fault.clone(), None));
     }
 
-    pub fn on_healed(&mut self, id: u32) {
-        if let Some((_, healed_at)) = self.faults.get_mut(&id) {
-            *healed_at = Some(Instant::now());
-        }
+    /// Returns the fault.
+    pub fn on_healed(&mut self, id: u32) -> Option<&ResolvedFault> {
+        let (fault, healed_at) = self.faults.get_mut(&id)?;
+        *healed_at = Some(Instant::now());
+        Some(fault)
     }
 
     /// Whether a fault has hit any of these nodes, or a link between two of them, within this time.
@@ -100,15 +103,29 @@ impl ExternalCluster {
 
     /// Whether a program is a service, and a fault has hit it or something that it uses. Many then exit, and rely on a restart.
     pub(super) fn may_have_lost_store(&self, index: usize) -> bool {
+        self.was_hit_within(
+            index,
+            self.system_file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT),
+        )
+    }
+
+    /// Whether it has served for a while since then. Clients show that only indirectly for a service that they do not call.
+    fn has_survived_faults(&self, index: usize) -> bool {
+        let served = &self.exits.served;
+        let last = served
+            .get(&self.programs.get(index).process.node)
+            .or(served.values().max());
+        last.is_some_and(|at| !self.was_hit_within(index, at.elapsed() + MIN_UPTIME))
+    }
+
+    fn was_hit_within(&self, index: usize, time: Duration) -> bool {
         let (file, process) = (&self.system_file, &self.programs.get(index).process);
         if !file.is_caller(&file.groups[process.group]) {
             return false;
         }
         let used = file.roles_used_by(process.group).into_iter();
         let nodes = used.flat_map(|role| file.groups[role].nodes(self.layout.nodes));
-        let recovery = file.start_timeout.unwrap_or(DEFAULT_START_TIMEOUT);
-        self.exits
-            .has_hit(&nodes.chain([process.node]).collect(), recovery)
+        self.exits.has_hit(&nodes.chain([process.node]).collect(), time)
     }
 
     /// Starts a program after a pause, unless a fault kills or starts it meanwhile.
@@ -139,6 +156,7 @@ impl ExternalCluster {
         self.note_start_problem(index, report, &reason);
         let at = self.start_ns() + self.began.elapsed().as_nanos() as u64;
         let may_lack_store = matches!(report, Report::Ended { .. }) && self.may_have_lost_store(index);
+        let has_survived = self.has_survived_faults(index);
         let program = self.programs.get_mut(index);
         program.evidence.note_exit();
         program.take_unseen_exit();
@@ -161,16 +179,17 @@ impl ExternalCluster {
                 return Outcome::Expected;
             }
             true => Some(Circumstance::CrashingFault),
+            false if has_survived => may_lack_store.then_some(Circumstance::AfterServiceFault),
             false => may_lack_store.then_some(Circumstance::ServiceFault),
         };
         let incident = circumstance.map(|one| Incident::of_exit(one, &exit, at, reason.clone()));
-        let Some(incident) = incident.filter(Incident::is_allowed) else {
+        let Some(incident) = incident.filter(Incident::is_excused) else {
             self.exits.crashes.push(exit);
             return Outcome::Crash(reason);
         };
         self.exits.allowed.push(incident);
         match circumstance {
-            Some(Circumstance::ServiceFault) => Outcome::Restart,
+            Some(Circumstance::ServiceFault | Circumstance::AfterServiceFault) => Outcome::Restart,
             _ => Outcome::Expected,
         }
     }

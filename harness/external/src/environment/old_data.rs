@@ -87,6 +87,8 @@ fn read_of(workload: &str, key: &str) -> Option<Call> {
     let needs = |operation| required_keys(workload).contains(&operation);
     let (f, key, value) = if needs("read") || needs("members") {
         (Function::Read, key, Value::Nil)
+    } else if needs("poll") {
+        ("poll".into(), key, Value::Int(0))
     } else if needs("txn") && workload != "bank" {
         (
             Function::Txn,

@@ -222,6 +222,7 @@ impl ExternalCluster {
         }
         if let Some((input, responder)) = self.calls.finish(call.as_ref(), response) {
             if let Some(node) = responder.filter(|_| is_ok) {
+                self.exits.served.insert(node, Instant::now());
                 self.resend_after_restart(node);
             }
             inbox.push(input);
@@ -400,7 +401,10 @@ impl Cluster for ExternalCluster {
         }
         for input in self.faults.take_finished().collect::<Vec<_>>() {
             if let Input::Healed { id, .. } = input {
-                self.exits.on_healed(id);
+                // Only the user's own fault can restart a running service, and nothing shows whether it did.
+                if self.exits.on_healed(id).is_some() && self.system_file.is_running_service {
+                    self.calls.resends.on_restart(None);
+                }
                 // A heal takes a moment to reach a node, unless it has started that node.
                 let delay = if self.resumption.is_some() {
                     Duration::ZERO

@@ -13,6 +13,8 @@ use serde_json::Value;
 pub(super) struct Conflicts {
     open: BTreeMap<u64, Attempts>,
     counts: BTreeMap<String, u64>,
+    /// By function: the last two results of one operation that differed.
+    pub other_results: BTreeMap<String, [Value; 2]>,
 }
 
 /// What the attempts of one operation have returned so far.
@@ -73,7 +75,11 @@ impl Conflicts {
         };
         if response.ok {
             let first = attempts.result.get_or_insert_with(|| response.value.clone());
-            attempts.has_other_result |= *first != response.value;
+            if *first != response.value {
+                attempts.has_other_result = true;
+                self.other_results
+                    .insert(attempts.f.clone(), [first.clone(), response.value.clone()]);
+            }
         } else if response.fail.as_deref() == Some(PRECONDITION) {
             attempts.was_refused = true;
         } else if response.responded == Some(true) && response.info.is_some() && !response.temporary {

@@ -268,6 +268,11 @@ impl Resends {
         self.conflicts.counts()
     }
 
+    /// By function: two results of one operation that differ.
+    pub(crate) fn other_results(&self) -> impl Iterator<Item = (&String, &[serde_json::Value; 2])> {
+        self.conflicts.other_results.iter()
+    }
+
     /// When the next attempt is due.
     pub(crate) fn next(&self) -> Option<Instant> {
         self.open.values().filter_map(|operation| operation.next_at).min()

@@ -16,7 +16,7 @@ use rand::RngExt;
 
 use super::{PREFIX, read};
 use crate::options::MS;
-use crate::step::Answer;
+use crate::step::{Answer, Receipt};
 
 /// Enough keys for a likely collision among a few thousand slots. A slow store gets as many as it writes in `WRITING_NS`.
 const MAX_KEYS: usize = 130;
@@ -60,7 +60,7 @@ pub(crate) struct TrialOperation {
     pub node: Node,
     pub window_ns: Range<u64>,
     pub answer: Answer,
-    pub form: Option<u16>,
+    pub receipt: Receipt,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -260,7 +260,7 @@ impl Trial {
             node: self.node,
             window_ns,
             answer,
-            form: None,
+            receipt: Receipt::default(),
         });
     }
 

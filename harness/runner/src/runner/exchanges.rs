@@ -14,7 +14,7 @@ use crate::clients::{OpenOperation, Purpose};
 use crate::options::MS;
 use crate::probes::OpenProbe;
 use crate::runner::Runner;
-use crate::step::{Action, Answer, Phase, Receipt};
+use crate::step::{Action, Answer, FaultRecord, Phase, Receipt};
 
 /// For how long into the main phase a cluster without faults is taken to be healthy.
 const HEALTHY_NS: u64 = 1_000 * MS;
@@ -33,6 +33,9 @@ const ROUND_INTERVAL_NS: u64 = 250 * MS;
 
 /// How long after a node's next response it may still execute a dequeue that timed out. The checker of queues assumes the same.
 const LATE_DEQUEUE_NS: u64 = 2_000 * MS;
+
+/// For how long after a heal a fault may still garble responses.
+const AFTERMATH_NS: u64 = 2_000 * MS;
 
 /// The function under which transactions without a write are recorded.
 pub(super) const READ_ONLY_TXN: &str = "read-only txn";
@@ -82,6 +85,7 @@ impl Runner {
             f: None,
             variant: receipt.variant,
             is_known_size: false,
+            is_refused: receipt.is_refused,
             ending,
             contact: match receipt.contact {
                 _ if !matches!(ending, Ending::Fail | Ending::Info) => Contact::Responded,
@@ -144,6 +148,17 @@ impl Runner {
         }
         if self.phase == Phase::Main && self.faults.records().is_empty() {
             self.seen.requests.count_early(&exchange);
+        }
+        let is_over = |fault: &FaultRecord| {
+            fault
+                .healed_at
+                .is_some_and(|at| at + AFTERMATH_NS < open.began_ns)
+        };
+        if receipt.is_unreadable && self.faults.records().iter().all(is_over) {
+            self.seen
+                .requests
+                .unreadable_without_fault
+                .insert(open.call.f.name().to_owned());
         }
         if !exchange.is_served() {
             let failed = self.baseline.failed_calls.entry(f.to_owned()).or_default();

@@ -8,7 +8,7 @@ use super::Runner;
 use super::recovery::WriteCheck;
 use crate::availability::has_written;
 use crate::finished::{ClusterFacts, FinishedTest};
-use crate::options::{Failover, MS};
+use crate::options::MS;
 use crate::step::Phase;
 
 impl Runner {
@@ -48,9 +48,7 @@ impl Runner {
                 reads_may_block: external.probes_with_writes,
                 has_own_operations: external.has_own_operations,
                 has_model: self.workload.rounds().is_some(),
-                is_stateless_service: external.has_stores
-                    && !external.reports_leader
-                    && external.failover == Failover::Never,
+                reports_leader: external.reports_leader,
                 ..TestFacts::default()
             },
             operations: history.operations.len() as u64,

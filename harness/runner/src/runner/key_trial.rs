@@ -88,7 +88,7 @@ impl Runner {
         if let Some(trial) = &mut self.key_trial {
             trial.on_answer(self.now_ns, answer.clone(), exchange.contact);
             if let Some(operation) = trial.operations.last_mut() {
-                operation.form = receipt.form;
+                operation.receipt = receipt;
             }
         }
         self.seen.requests.record(exchange);
@@ -144,7 +144,7 @@ impl Runner {
             node,
             window_ns,
             answer,
-            form,
+            receipt,
         } in trial.operations
         {
             let (outcome, value, error) = match answer {
@@ -157,7 +157,7 @@ impl Runner {
             let id = self
                 .recorder
                 .invoke(window_ns.start, self.clients[0].process, node, &call, out);
-            self.seen.responses.record(id, form);
+            self.seen.responses.record(id, receipt.form, receipt.ambiguity);
             let end = OperationResult {
                 outcome,
                 value: if call.f == Function::Read {

@@ -450,7 +450,9 @@ impl Runner {
         open.node = responder.unwrap_or(asked);
         let is_probe = open.purpose == Purpose::Probe;
         if open.operation != operations::UNRECORDED {
-            self.seen.responses.record(open.operation, receipt.form);
+            self.seen
+                .responses
+                .record(open.operation, receipt.form, receipt.ambiguity);
         }
         if let Answer::Ok { term, .. } = &answer
             && open.changes_state

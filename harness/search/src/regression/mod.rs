@@ -106,20 +106,21 @@ impl Regression {
             Target::External { system, .. } => paths::system_dir(system)?,
             _ => std::env::current_dir()?,
         };
+        let mut missing = String::new();
         for (name, value) in &file.settings {
-            if given.iter().any(|(other, _)| other == name) {
-                continue;
+            match value {
+                _ if given.iter().any(|(other, _)| other == name) => {}
+                Some(value) => spec.settings.push((
+                    name.clone(),
+                    value.replace(paths::SYSTEM_DIR, &system_dir.to_string_lossy()),
+                )),
+                None => missing += &format!(" --set {name}=VALUE"),
             }
-            let value = value.as_ref().ok_or_else(|| {
-                Error::Usage(format!(
-                    "the setting {name} has no value, because it was a credential or an absolute path\n\
-                     hint: add --set {name}=VALUE, or call `Test::set`"
-                ))
-            })?;
-            spec.settings.push((
-                name.clone(),
-                value.replace(paths::SYSTEM_DIR, &system_dir.to_string_lossy()),
-            ));
+        }
+        if !missing.is_empty() {
+            return Err(Error::Usage(format!(
+                "a regression file stores no credentials and no absolute paths\nhint: add{missing}, or call `Test::set`"
+            )));
         }
         spec.settings.extend_from_slice(given);
         spec.plan = Some(path.to_owned());

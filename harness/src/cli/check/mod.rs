@@ -594,7 +594,7 @@ impl<'a> CheckSettings<'a> {
         let is_invalid =
             |result: &FileResult| result.findings.iter().any(|one| one.verdict == Verdict::Invalid);
         let usual = responses
-            .without_unusual(&reading.history)
+            .without_doubted(&reading.history)
             .map(|history| Reading {
                 history,
                 ..reading.clone()
@@ -603,7 +603,7 @@ impl<'a> CheckSettings<'a> {
         let Some(usual) = usual.filter(|_| is_invalid(&all)) else {
             return Ok(all);
         };
-        let why = "the violation rests on unusual responses, which the run's observations.json lists";
+        let why = "the violation rests on responses that may be rejections, which the run's observations.json lists";
         Ok(Some(self.check_file(usual, notes)?)
             .filter(is_invalid)
             .unwrap_or_else(|| undecided(all.reading, why)))

@@ -12,6 +12,8 @@ tests! {
         a_compare_and_set_has_to_succeed_after_the_last_fault,
         a_lock_has_to_be_released_after_the_last_fault,
         new_keys_that_stop_at_a_restart_are_no_full_store,
+        torn_reads_without_a_fault_are_not_valid,
+        a_node_with_only_server_errors_is_no_follower,
         a_fault_at_a_placeholder_is_no_coverage,
         each_remedy_for_an_unusual_response_has_a_visible_result;
 }
@@ -103,7 +105,7 @@ fn new_keys_that_stop_at_a_restart_are_no_full_store() {
         .options("-t 10s --rate 200")
         .kill(1000, &["n1"])
     };
-    store(|_, keys| keys > 180).gets(0, &["allowed-rejection"]);
+    store(|_, keys| keys > 180).gets(2, &["fixed-keys"]);
     // Clients may reach a node that starts slowly before its restart is reported.
     for start_ms in [0, 310, 420] {
         let store = store(|is_restarted, _| is_restarted).with_start(move |_| sleep(start_ms));
@@ -153,4 +155,31 @@ fn each_remedy_for_an_unusual_response_has_a_visible_result() {
     store("ok = 'not json.cached'")
         .gets(0, &[])
         .prints(&["`ok` rejected [1-9].* not checked.*\"cached\":true"]);
+}
+
+fn torn_reads_without_a_fault_are_not_valid() {
+    let store =
+        Scripted::new(
+            |call| match call.f == "read" && count(call.node, "reads").is_multiple_of(30) {
+                true => Some((200, json!({"torn": 1}))),
+                false => call.execute(),
+            },
+        );
+    store
+        .options("-t 4s --fresh-keys off")
+        .gets(2, &["unreadable-responses"]);
+}
+
+fn a_node_with_only_server_errors_is_no_follower() {
+    let store = || {
+        Scripted::new(|call| match call.f == "write" && call.node.name == "n2" {
+            true => Some((500, "closed".into())),
+            false => call.execute(),
+        })
+        .options("-t 6s")
+    };
+    store()
+        .gets(2, &["lasting-errors"])
+        .prints(&["n2 never served write"]);
+    store().edit("421", "500").gets(0, &[]);
 }

@@ -62,7 +62,7 @@ fn an_undeclared_rejection_of_an_earlier_step_is_no_violation() {
     };
     shop(rejects_some, "'GET /receipt/{{ cart }}'")
         .gets(2, &[])
-        .prints(&[r#"unusual .*"queued":false.*, then 200"#]);
+        .prints(&[r#"second .*"queued":false.*, then 200"#]);
     shop(race, "'GET /receipt/{{ cart }}'").gets(1, &["linearizability.*"]);
 }
 

@@ -78,13 +78,15 @@ fn a_store_with_fixed_keys_starts_again_without_them() {
         }
         .execute()
     });
-    for store in [
-        maps_others,
-        fixed(|_| Some((200, true.into()))),
-        fixed(|_| Some((400, "unknown key".into()))),
-        fixed(|_| exit(3)),
+    for (store, exit_code) in [
+        (maps_others, 2),
+        (fixed(|_| Some((200, true.into()))), 2),
+        (fixed(|_| Some((400, "unknown key".into()))), 0),
+        (fixed(|_| exit(3)), 2),
     ] {
-        store.gets(0, &[]).prints(&["starting again without fresh keys"]);
+        store
+            .gets(exit_code, &[])
+            .prints(&["starting again without fresh keys"]);
     }
 }
 
@@ -93,8 +95,8 @@ fn a_crash_counts_only_if_they_are_required() {
     crashing().options("--fresh-keys on").gets(1, &["node crashed.*"]);
     crashing()
         .options("--keys 3 --fresh-keys auto")
-        .gets(0, &[])
-        .prints(&[r"(?s)Allowed \d+ times?: node crashed.*--fresh-keys auto"]);
+        .gets(2, &["fixed-keys"])
+        .prints(&["(?s)crashed unexpectedly.*fixed_keys = true.*--fresh-keys auto"]);
     crashing()
         .with_node("fixed_keys = true")
         .gets(0, &[])

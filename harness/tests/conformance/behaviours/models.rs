@@ -257,7 +257,7 @@ fn routes_that_are_unknown_after_a_start_are_no_violation() {
     });
     let implicit = implicit.edit("create ", "# ").edit("{{ id }}", "{{ key }}");
     for store in [example("inventory", late), implicit] {
-        store.options(KILLS).gets(2, &[]).prints(&["unusual", "no route"]);
+        store.options(KILLS).gets(2, &[]).prints(&["second .*no route"]);
     }
 }
 

@@ -36,13 +36,22 @@ pub const CASES: &[Case] = &[
     Case {
         excuse: ExcuseKind::ExpiredLogin,
         correct: Simulated("a_restart_ends_the_session", || {
-            with_login(|| error(401, "unknown session"))
+            with_login(|| error(400, "unknown session"))
         }),
         result: Expected::Unknown,
         bugs: &[Invalid(
             Simulated("the_session_table_is_corrupt", || {
                 with_login(|| error(500, "corrupt session"))
             }),
+            "did not recover",
+        )],
+    },
+    Case {
+        excuse: ExcuseKind::Refused,
+        correct: Simulated("a_quota_is_used_up", || stops_serving(429)),
+        result: Expected::Unknown,
+        bugs: &[Invalid(
+            Simulated("a_counter_overflows", || stops_serving(500)),
             "did not recover",
         )],
     },
@@ -108,7 +117,7 @@ pub const CASES: &[Case] = &[
     },
     Case {
         excuse: ExcuseKind::LegalRejection,
-        correct: Simulated("a_quota_is_used_up", || stops_selling(|| error(429, "quota"))),
+        correct: Simulated("the_shop_closes", || stops_selling(|| error(422, "closed"))),
         result: Expected::Unknown,
         bugs: &[Invalid(
             Simulated("a_counter_overflows", || stops_selling(|| error(500, "overflow"))),
@@ -179,7 +188,7 @@ pub const CASES: &[Case] = &[
     Case {
         excuse: ExcuseKind::PartlyRecovered,
         correct: Simulated("a_restarted_node_limits_its_rate", || {
-            rejects_writes_at_n2(|call| !call.node.count("writes").is_multiple_of(4), 429)
+            rejects_writes_at_n2(|call| !call.node.count("writes").is_multiple_of(4), 503)
         }),
         result: Expected::Unresolved,
         bugs: &[Invalid(
@@ -188,6 +197,10 @@ pub const CASES: &[Case] = &[
         )],
     },
 ];
+
+fn stops_serving(status: u16) -> Scripted {
+    store(move |call| (call.node.started.elapsed().as_millis() > 1_800).then(|| error(status, "no more")))
+}
 
 fn corrupt_values() -> Scripted {
     after_restart(|call| reads_a_value(call).then(|| error(500, "bad checksum")))

@@ -29,6 +29,18 @@ pub const CASES: &[Case] = &[
         )],
     },
     Case {
+        excuse: ExcuseKind::LateExit,
+        correct: Observed("a_pool_has_a_dead_connection", &[exits_late]),
+        result: Expected::Unresolved,
+        bugs: &[Invalid(
+            Observed(
+                "a_segmentation_fault",
+                &[|run| segfault(run, Circumstance::AfterServiceFault)],
+            ),
+            "crash",
+        )],
+    },
+    Case {
         excuse: ExcuseKind::MayCrash,
         correct: Simulated("the_node_with_the_fault_exits", || exits_in_fault("n1")),
         result: Expected::Valid,
@@ -40,7 +52,7 @@ pub const CASES: &[Case] = &[
     Case {
         excuse: ExcuseKind::FixedKeys,
         correct: Simulated("other_keys_are_ignored", || drops_fresh_writes(|_| true)),
-        result: Expected::Valid,
+        result: Expected::Unresolved,
         bugs: &[Invalid(
             Simulated("every_tenth_new_key_is_lost", || {
                 drops_fresh_writes(|call| call.node.count("writes").is_multiple_of(10))
@@ -58,11 +70,11 @@ pub const CASES: &[Case] = &[
         )],
     },
     Case {
-        excuse: ExcuseKind::AllowedRejection,
+        excuse: ExcuseKind::FixedKeys,
         correct: Simulated("no_room_for_new_keys", || {
             fills_up(|call| writes_fresh_key(call) && !has(call, call.key) && call.node.count("#new") > 3)
         }),
-        result: Expected::Valid,
+        result: Expected::Unknown,
         bugs: &[Invalid(
             Simulated("no_write_is_accepted", || fills_up(|_| true)),
             "no write accepted",
@@ -71,7 +83,7 @@ pub const CASES: &[Case] = &[
     Case {
         excuse: ExcuseKind::AllowedRejection,
         correct: Simulated("followers_give_a_server_error", || {
-            with_leader(|call| call.node.name == "n1")
+            with_leader(|call| call.node.name == "n1").edit("count = 3", "count = 3\nleader = 'GET /leader'")
         }),
         result: Expected::Valid,
         bugs: &[Invalid(
@@ -200,6 +212,10 @@ fn with_leader(leads: fn(&Call<'_>) -> bool) -> Scripted {
 
 fn exits_alone(run: &mut Observations) {
     exit_incident(run, Circumstance::StartedAlone, Ending::Code(1));
+}
+
+fn exits_late(run: &mut Observations) {
+    exit_incident(run, Circumstance::AfterServiceFault, Ending::Code(1));
 }
 
 fn disturbed(run: &mut Observations) {

@@ -253,17 +253,22 @@ impl Case {
         ) + &String::from_iter(operations.iter().map(|(f, arguments)| operation(f, arguments)))
     }
 
-    /// The line that a hint suggests "if the second is a rejection", if it is one.
+    /// The line that a hint suggests for the one of two forms that is a rejection.
     fn suggestion(&self, folder: &Folder) -> Option<String> {
-        let output = folder.read(OUTPUT);
-        let line = |start| output.lines().map(str::trim).find(|line| line.starts_with(start));
-        let (form, [_, code, ..]) = (line("unusual (")?, &self.names);
-        let is_rejection = match self.style {
+        let (output, [_, code, ..]) = (folder.read(OUTPUT), &self.names);
+        let lines = || output.lines().map(str::trim);
+        let is_rejection = |form: &str| match self.style {
             Style::Code => form.contains(code) && !form.contains(&format!("\"{code}\":0")),
             Style::NoFlag if form.ends_with("{}") => true,
             _ => self.errors.iter().any(|error| form.contains(error)),
         };
-        line("ok = ").filter(|_| is_rejection).map(str::to_owned)
+        ["second", "first"].into_iter().find_map(|which| {
+            lines().find(|line| line.starts_with(&format!("{which} (")) && is_rejection(line))?;
+            let mut hint = lines().skip_while(|line| !line.starts_with(&format!("hint: if the {which} is")));
+            hint.nth(1)
+                .filter(|line| line.starts_with("ok = "))
+                .map(str::to_owned)
+        })
     }
 
     /// Repeats the test with each suggested line, and returns whether that made it invalid.

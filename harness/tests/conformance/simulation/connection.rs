@@ -103,7 +103,7 @@ impl Connection for Http {
             true => target.to_owned(),
             false => format!("http://{}{target}", to.address()),
         };
-        for _ in 0..=MAX_REDIRECTS {
+        for redirects in 0..=MAX_REDIRECTS {
             let address = address_of(&url);
             self.last_server = Some(address.to_owned());
             let is_open = |socket: &Socket| {
@@ -112,7 +112,10 @@ impl Connection for Http {
             };
             let idle = self.idle.remove(address).filter(is_open);
             let Some(socket) = idle.or_else(|| Socket::connect(address).ok()) else {
-                return Exchange::NotDone(REFUSED.to_owned());
+                return match redirects {
+                    0 => Exchange::NotDone(REFUSED.to_owned()),
+                    _ => Exchange::Unknown(REFUSED.to_owned()),
+                };
             };
             let path = &url["http://".len() + address.len()..];
             let message = format!(

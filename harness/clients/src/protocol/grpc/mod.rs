@@ -312,7 +312,8 @@ pub fn error_reply(code: &str, message: &str) -> Reply {
             // Some services also use it when they have no leader.
             "NOT_FOUND" if !message.to_lowercase().contains("leader") => StatusKind::NotFound,
             "UNAUTHENTICATED" | "PERMISSION_DENIED" => StatusKind::Denied,
-            "UNAVAILABLE" | "RESOURCE_EXHAUSTED" => StatusKind::Busy,
+            "UNAVAILABLE" => StatusKind::Busy,
+            "RESOURCE_EXHAUSTED" => StatusKind::Throttled,
             "DEADLINE_EXCEEDED" => StatusKind::Pending,
             _ => StatusKind::Other,
         },

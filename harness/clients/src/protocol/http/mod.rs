@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use reqwest::header::{
     CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HeaderMap, HeaderName, HeaderValue, SET_COOKIE, TRANSFER_ENCODING,
 };
-use reqwest::{Certificate, Client, ClientBuilder, Method, StatusCode, Url, retry};
+use reqwest::{Certificate, Client, ClientBuilder, Method, Url, retry};
 use tokio::runtime::{Builder, Runtime};
 
 use super::{
@@ -27,6 +27,7 @@ use perjury_system_file::syntax::{is_method, is_url, split_requests};
 
 const fn protocol(scheme: &'static str) -> Protocol {
     Protocol {
+        is_http: true,
         has_headers: true,
         servers: |url| super::server_of(url.trim_start_matches(s3::SCHEME_PREFIX), 0),
         address: paths,
@@ -263,9 +264,7 @@ impl Http {
     ) -> Exchange {
         let (first, began) = (url.clone(), Instant::now());
         let mut headers = to.headers.clone();
-        // Some servers return 302 after they have acted, and some accept writes by GET.
-        let mut may_have_acted = false;
-        for _ in 0..=MAX_REDIRECTS {
+        for redirects in 0..=MAX_REDIRECTS {
             let mut map = match header_map(&headers) {
                 Ok(map) => map,
                 Err(why) => return self.invalid(why),
@@ -299,7 +298,8 @@ impl Http {
             let left = deadline.saturating_duration_since(Instant::now());
             let response = match request.headers(map).timeout(left).send().await {
                 Ok(response) => response,
-                Err(error) if error.is_connect() && !error.is_timeout() && !may_have_acted => {
+                // A server that redirects may have acted, or forwarded the request and lost the response.
+                Err(error) if error.is_connect() && !error.is_timeout() && redirects == 0 => {
                     let why = innermost_reason(&error);
                     self.is_last_invalid.set(why.contains(INVALID_CERTIFICATE));
                     return Exchange::NotDone(why);
@@ -321,7 +321,6 @@ impl Http {
                 });
                 return read_response(response, end).await;
             };
-            may_have_acted |= response.status() == StatusCode::FOUND;
             if let Err(why) = settings.consent.check(next.host_str().unwrap_or_default()) {
                 return Exchange::Unknown(format!("redirected: {why}"));
             }
@@ -429,7 +428,8 @@ pub fn reply(status: u16, text: String) -> Reply {
             // RFC 9110, section 15.5.13: the method was not applied.
             412 => StatusKind::PreconditionFailed,
             423 => StatusKind::Locked,
-            408 | 425 | 429 | 502 | 503 => StatusKind::Busy,
+            429 => StatusKind::Throttled,
+            408 | 425 | 502 | 503 => StatusKind::Busy,
             202 | 504 => StatusKind::Pending,
             _ => StatusKind::Other,
         },

@@ -1,5 +1,6 @@
 //! Removes credentials from what checks read, in ways that leave their verdicts unchanged.
 
+use std::cell::Cell;
 use std::collections::HashSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
@@ -15,6 +16,9 @@ use crate::protocol::without_colours;
 
 /// A shorter word may be a state, such as `approved`, which forms have to tell apart.
 const MIN_PLAIN_TOKEN_BYTES: usize = 16;
+
+/// Precedes the number in the placeholder of a credential that is known by its position.
+const BY_POSITION: &str = "p";
 
 fn hash_of(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
@@ -47,32 +51,39 @@ impl LogPatterns {
 
 impl Secrets {
     /// Replaces each credential in a result by its own placeholder, such as `<REDACTED-2>`. Equal results stay equal, and different
-    /// ones different. Numbers, and strings that the request also has, are kept. So are values that are credentials only by their
-    /// position: a cookie may equal a result that a model computes or a checker parses.
-    pub fn mask_answer(&self, call: &Call, mut answer: Answer) -> Answer {
-        if let Answer::Ok { value, .. } = &mut answer
-            && self.recognized().next().is_some()
+    /// ones different. Numbers, and strings that the request also has, are kept.
+    ///
+    /// Returns whether one is a credential only by its position. A cookie may equal a result that a model computes, so no violation
+    /// can rest on that operation.
+    pub fn mask_answer(&self, call: &Call, answer: &mut Answer) -> bool {
+        let is_doubtful = Cell::new(false);
+        if let Answer::Ok { value, .. } = answer
+            && (!self.is_empty() || self.count_received() > 0)
         {
             *value = map_strings(value, &|text| {
                 // Short numbers are the values of workloads, which some systems return as strings.
                 let is_number = text.len() < 8 && text.parse::<i64>().is_ok();
                 match is_number || *text == *call.key || contains(&call.value, text) {
                     true => text.to_owned(),
-                    false => self.mask(text),
+                    false => self.mask(text, &is_doubtful),
                 }
             });
         }
-        answer
+        is_doubtful.get()
     }
 
-    fn mask(&self, text: &str) -> String {
-        let mut spans = self.occurrences(text);
-        spans.sort_by_key(|(span, _)| (span.start, usize::MAX - span.end));
+    fn mask(&self, text: &str, is_doubtful: &Cell<bool>) -> String {
+        let recognized = self.occurrences(text).into_iter();
+        let mut spans = Vec::from_iter(recognized.map(|(span, index)| (span, "", index + 1)));
+        let others = self.values.find(text).into_iter();
+        spans.extend(others.map(|found| (found.span, BY_POSITION, found.number)));
+        spans.sort_by_key(|(span, kind, number)| (span.start, usize::MAX - span.end, *kind, *number));
         let (mut masked, mut done) = (String::new(), 0);
         // An overlapping credential is skipped, so that the text can be restored.
-        for (span, index) in spans {
+        for (span, kind, number) in spans {
             if span.start >= done {
-                masked += &format!("{}<{REDACTED}-{}>", &text[done..span.start], index + 1);
+                masked += &format!("{}<{REDACTED}-{kind}{number}>", &text[done..span.start]);
+                is_doubtful.set(is_doubtful.get() || kind == BY_POSITION);
                 done = span.end;
             }
         }
@@ -81,11 +92,15 @@ impl Secrets {
 
     /// The result as the system returned it. Credentials that only another process knows stay masked.
     pub fn unmask(&self, value: &Value) -> Value {
-        static PLACEHOLDER: LazyLock<Regex> =
-            LazyLock::new(|| Regex::new(&format!("<{REDACTED}-([0-9]+)>")).expect("a valid pattern"));
+        static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
+            Regex::new(&format!("<{REDACTED}-({BY_POSITION})?([0-9]+)>")).expect("a valid pattern")
+        });
         let original = |parts: &Captures<'_>| {
-            let number: usize = parts[1].parse().ok()?;
-            self.recognized().nth(number.checked_sub(1)?).cloned()
+            let number: usize = parts[2].parse().ok()?;
+            match parts.get(1) {
+                Some(_) => self.values.by_number(number),
+                None => self.recognized().nth(number.checked_sub(1)?).cloned(),
+            }
         };
         let restore = |parts: &Captures<'_>| original(parts).unwrap_or_else(|| parts[0].to_owned());
         map_strings(value, &|text| match text.contains(REDACTED) {
@@ -121,8 +136,8 @@ impl Secrets {
             let value = &text[found.span.clone()];
             let replacement = match found.source {
                 Source::Session if value.len() >= LONG => REDACTED.to_owned(),
-                Source::File if value.contains(char::is_numeric) => mask.to_owned(),
-                Source::File => {
+                Source::File | Source::Session if value.contains(char::is_numeric) => mask.to_owned(),
+                source if source == Source::File || source == Source::Session && found.is_certain => {
                     let letters = found.number.to_string().into_bytes().into_iter();
                     format!(
                         "{REDACTED}_{}",
@@ -185,13 +200,14 @@ mod tests {
             key: "k1".into(),
             value: vec![Value::from("append")].into(),
         };
-        let answer = Answer::Ok {
+        let mut answer = Answer::Ok {
             value: result.clone(),
             version: None,
             term: 0,
             quorum: None,
         };
-        match secrets().mask_answer(&call, answer) {
+        secrets().mask_answer(&call, &mut answer);
+        match answer {
             Answer::Ok { value, .. } => value,
             _ => Value::Nil,
         }

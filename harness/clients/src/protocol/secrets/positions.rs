@@ -11,9 +11,13 @@ use regex::{Captures, Regex};
 use super::file_strings::FileString;
 use super::literals::offset_in;
 use super::{SCHEMES, is_plain, is_value, is_word, last_word};
+use crate::protocol::Protocol;
 
 /// RFC 9110 defines these as descriptions of the message.
 const DESCRIPTIVE_HEADERS: [&str; 3] = ["accept", "connection", "content-type"];
+
+/// A shorter word of plain letters may be a keyword, so other text loses it only after the word that precedes it in the file.
+const MIN_DISTINCT_LETTERS: usize = 12;
 
 /// Stands for each byte of a template's tags while its literal text is parsed.
 const TAG: char = '\x01';
@@ -77,11 +81,18 @@ pub(super) struct Positions {
     pub tags: Vec<(String, Template)>,
     /// The words of the keys, programs, operations and models, in lower case. Every report shows them.
     pub vocabulary: BTreeSet<String>,
+    /// Whether the clients' protocol is SQL.
+    is_sql: bool,
+    /// The unquoted words among the values that may be keywords.
+    keywords: BTreeSet<String>,
 }
 
 impl Positions {
     pub fn of(system_file: &SystemFile) -> Self {
-        let mut found = Positions::default();
+        let mut found = Positions {
+            is_sql: Protocol::of(system_file).is_some_and(|protocol| protocol.statements.is_some()),
+            ..Positions::default()
+        };
         if shipped::text_of(&system_file.name) == Some(system_file.text.as_str()) {
             return found;
         }
@@ -103,7 +114,7 @@ impl Positions {
             found.vocabulary.extend(words);
             addresses.extend(address_names(string, position));
         }
-        // An address and a hunt's alternative are no credentials, wherever else they are sent.
+        // An address is no credential, and listing a value for hunts declares that their reports may show it.
         let mut public = BTreeSet::new();
         for (name, value) in &system_file.settings {
             let is_listed = system_file
@@ -120,6 +131,7 @@ impl Positions {
                 found.scan(string, position, system_file, &public);
             }
         }
+        found.vocabulary.append(&mut found.keywords);
         found
     }
 
@@ -202,47 +214,66 @@ impl Positions {
         }))
     }
 
-    fn values_in<'t>(&self, text: &'t str, position: Position) -> Vec<&'t str> {
+    fn values_in<'t>(&mut self, text: &'t str, position: Position) -> Vec<&'t str> {
         match position {
             Position::Url => return query_of(text),
             Position::Header => return header_values(text),
             Position::Field => return vec![text],
             _ => {}
         }
-        let (mut values, mut is_body) = (Vec::new(), false);
+        let (mut values, mut is_body, mut is_continued) = (Vec::new(), false, false);
         for line in text.lines() {
             let request = REQUEST.captures(line).map(|parts| parts.extract::<3>().1);
-            match request.filter(|[method, target, _]| !target.starts_with(TAG) || is_http(method)) {
-                Some([_, target, body]) => {
-                    let path = target.split('?').next().unwrap_or_default();
-                    values.extend([self.arguments_of(path), query_of(target), body_of(body)].concat());
+            let statement = match position {
+                Position::Commands => line.trim_start().strip_prefix("client:"),
+                _ => Some(line),
+            };
+            let request = request.filter(|[method, target, _]| !target.starts_with(TAG) || is_http(method));
+            values.extend(match (request, statement) {
+                (Some([_, target, body]), _) => {
                     is_body = position == Position::Login;
+                    let path = target.split('?').next().unwrap_or_default();
+                    [self.arguments_of(path, false), query_of(target), body_of(body)].concat()
                 }
-                None if is_body => values.extend(body_of(line)),
-                None if position == Position::Commands => {
-                    values.extend(self.arguments_of(split_program(line).1))
-                }
-                None => values.extend(self.arguments_of(line)),
+                _ if is_body => body_of(line),
+                (_, Some(statement)) if self.is_sql => self.arguments_of(statement, true),
+                _ if is_continued => self.arguments_of(line, false),
+                _ => self.arguments_of(split_program(statement.unwrap_or(line)).1, false),
+            });
+            is_continued = line.ends_with('\\');
+        }
+        values
+    }
+
+    /// The values in a command, a statement or a path: all but options, addresses and the words that operations use too. SQL has
+    /// to quote its strings, so its plain words are none.
+    fn arguments_of<'t>(&mut self, text: &'t str, is_sql: bool) -> Vec<&'t str> {
+        let mut values = Vec::new();
+        for (token, is_bare) in tokens_of(text) {
+            match is_bare {
+                true => values.extend(token.split(TAG).filter(|word| self.note_word(word, is_sql))),
+                // An argument may be a statement or a body.
+                false if QUOTED.is_match(token) => values.extend(self.arguments_of(token, is_sql)),
+                false if token.contains('=') => values.extend([vec![token], pairs_of(token)].concat()),
+                false => values.push(token),
             }
         }
         values
     }
 
-    /// The values in a command, a statement or a path. Its other words are keywords and names, unless they look like neither.
-    fn arguments_of<'t>(&self, text: &'t str) -> Vec<&'t str> {
-        let is_name = |word: &str| {
-            word.len() < 4
-                || is_plain(word)
-                || word.parse::<std::net::IpAddr>().is_ok()
-                || words_of(word).all(|part| self.vocabulary.contains(&part))
-        };
-        Vec::from_iter(tokens_of(text).flat_map(|(token, is_bare)| match is_bare {
-            true => Vec::from_iter(token.split(TAG).filter(|word| !is_name(word))),
-            // An argument may be a statement or a body.
-            false if QUOTED.is_match(token) => self.arguments_of(token),
-            false if token.contains('=') => [vec![token], pairs_of(token)].concat(),
-            false => vec![token],
-        }))
+    /// Returns whether an unquoted word is a value.
+    fn note_word(&mut self, word: &str, is_sql: bool) -> bool {
+        let is_syntax = is_sql && !word.contains('$') || word.starts_with('-');
+        if is_syntax && (is_plain(word) || word.len() < 4)
+            || word.parse::<std::net::IpAddr>().is_ok()
+            || words_of(word).all(|part| self.vocabulary.contains(&part))
+        {
+            return false;
+        }
+        if is_plain(word) && word.len() < MIN_DISTINCT_LETTERS {
+            self.keywords.insert(word.to_lowercase());
+        }
+        true
     }
 }
 

@@ -134,6 +134,14 @@ impl Values {
         self.read().count
     }
 
+    /// The value with this [`Found::number`].
+    pub fn by_number(&self, number: usize) -> Option<String> {
+        let index = self.read();
+        let mut all = index.entries.iter();
+        let (value, _) = all.find(|(_, entries)| entries.iter().any(|entry| entry.number == number))?;
+        Some(value.to_string())
+    }
+
     /// Returns whether it is new.
     pub fn add(&self, source: Source, label: &str, value: &str) -> bool {
         let (label, value) = (last_word(label), value.trim().trim_matches('"'));
