@@ -11,6 +11,7 @@ from typing import Any
 
 hello = json.loads(sys.stdin.readline())
 print(json.dumps({"hello": 1, "ops": ["read", "append"]}), flush=True)
+output = threading.Lock()
 
 
 def carry_out(operation: dict[str, Any]) -> dict[str, Any]:
@@ -32,7 +33,9 @@ def carry_out(operation: dict[str, Any]) -> dict[str, Any]:
 
 def answer(operation: dict[str, Any]) -> None:
     """Executes an operation and writes its response. Each call runs in its own thread."""
-    print(json.dumps({"id": operation["id"], **carry_out(operation)}) + "\n", end="", flush=True)
+    response = json.dumps({"id": operation["id"], **carry_out(operation)})
+    with output:  # A long line takes several writes.
+        print(response, flush=True)
 
 
 for line in sys.stdin:

@@ -69,6 +69,9 @@ impl Rate {
 pub struct RequiredCoverage {
     /// The number of faults that took effect on their intended targets.
     pub effective_faults: usize,
+    /// The number of operations that succeeded. A slower build may not reach the failure.
+    #[serde(default)]
+    pub operations: u64,
     /// Those of [`ALLOWABLE_GAPS`] that a failing run had too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub allowed_gaps: BTreeSet<GapKind>,
@@ -83,6 +86,7 @@ impl RequiredCoverage {
         let gaps = ALLOWABLE_GAPS.into_iter();
         RequiredCoverage {
             effective_faults,
+            operations: count_operations(verdict),
             no_fresh_keys: verdict.coverage.no_fresh_keys.is_some(),
             allowed_gaps: gaps
                 .filter(|gap| verdict.coverage.gap_kinds.contains(gap))
@@ -93,25 +97,49 @@ impl RequiredCoverage {
     /// Lowers it to that of another failing run.
     pub fn include(&mut self, other: Self) {
         self.effective_faults = self.effective_faults.min(other.effective_faults);
+        self.operations = self.operations.min(other.operations);
         self.no_fresh_keys |= other.no_fresh_keys;
         self.allowed_gaps.extend(other.allowed_gaps);
     }
 
     /// How a run counts in a regression test. Its own verdict never changes.
-    pub fn count(&self, verdict: &VerdictRecord, effective_faults: usize) -> RunOutcome {
+    ///
+    /// A fix may reject the requests that the faulty build served during a fault, so it is enough that clients `tried_during_faults`.
+    pub fn count(
+        &self,
+        verdict: &VerdictRecord,
+        effective_faults: usize,
+        tried_during_faults: bool,
+    ) -> RunOutcome {
+        let is_allowed = |gap: &GapKind| match gap {
+            // The failure needed no more than this load, whatever else the workload could try.
+            GapKind::NotTried => true,
+            GapKind::TooFewOperationsDuringFault if tried_during_faults => true,
+            _ => self.allowed_gaps.contains(gap),
+        };
         let gaps = &verdict.coverage.gap_kinds;
         let is_pass = verdict.verdict() == Verdict::Valid
             && effective_faults >= self.effective_faults
             && (self.no_fresh_keys || verdict.coverage.no_fresh_keys.is_none())
             && gaps.len() == verdict.coverage.missing.len()
-            // The failure needed no more than this load, whatever else the workload could try.
-            && gaps.iter().all(|gap| self.allowed_gaps.contains(gap) || *gap == GapKind::NotTried);
+            && count_operations(verdict) >= self.operations
+            && gaps.iter().all(is_allowed);
         match verdict.outcome {
             RunOutcome::Valid | RunOutcome::Unknown if is_pass => RunOutcome::Valid,
             RunOutcome::Valid => RunOutcome::Unknown,
             other => other,
         }
     }
+}
+
+/// The number of a run's operations that succeeded.
+pub fn count_operations(verdict: &VerdictRecord) -> u64 {
+    verdict
+        .coverage
+        .functions
+        .values()
+        .map(|counts| counts.count_succeeded())
+        .sum()
 }
 
 /// Whether a failing run has a gap that would keep the same test of a fixed build from passing, although `original` had none.

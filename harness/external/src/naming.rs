@@ -160,6 +160,24 @@ impl<'a> Naming<'a> {
         Ok(reads)
     }
 
+    /// A read of an object that is named by a kept value.
+    pub fn read_by_kept(&self) -> Option<Read<'a>> {
+        let (clients, variant) = (&self.system_file.clients, 0);
+        let kept = clients.kept_names();
+        let mut operations = clients
+            .operations
+            .iter()
+            .filter(|(_, request)| kept.iter().any(|name| request.uses(name)));
+        operations.find_map(|(f, request)| {
+            Some(Read {
+                f,
+                variant,
+                request,
+                argument: self.read_argument(f)?,
+            })
+        })
+    }
+
     /// A transaction needs this besides a name, which its keys provide.
     fn has_run_id(&self, request: &RequestTemplate) -> bool {
         let texts = request

@@ -19,13 +19,14 @@
 //! - `fresh_keys` redirects some writes to fresh keys. A trial before the history shows whether the system can store them. If
 //!   anything goes wrong in that trial, its operations join the history.
 //! - `traffic.rs` decides when operations begin, for bursts and pipelines.
-//! - `runner/recovery.rs` and `runner/comparison.rs` define what shows recovery.
+//! - `runner/recovery.rs` and `runner/exam.rs` define what shows recovery.
 
 mod availability;
 mod baseline;
 mod checkpoint;
 mod clients;
 mod coverage;
+mod effects;
 mod failover;
 mod faults;
 mod final_reads;

@@ -2,7 +2,8 @@
 
 use perjury_core::Key;
 use perjury_nemesis::Node;
-use perjury_workloads::Call;
+
+use crate::effects::EffectCheck;
 
 /// A series has to reach this part of the earlier share of successes.
 const TOLERANCE: f64 = 0.75;
@@ -24,8 +25,6 @@ pub(crate) enum Target {
     Follower,
     /// A node that has served them, and failed its last one. A request has failed if all other nodes then serve one.
     Suspect,
-    /// Any node that serves the call which the request needs, and then the request: a compare-and-set after a write, or a release.
-    Pair,
 }
 
 /// The requests of one function.
@@ -47,8 +46,8 @@ pub(crate) struct Series {
     pub peer: Option<Node>,
     /// How often the peers have explained a failure.
     shared_failures: u64,
-    /// The first call of a pair, once it has succeeded.
-    pub first: Option<Call>,
+    /// Set if each request is prepared, and its effect is read back.
+    pub effects: Option<EffectCheck>,
     pub error: String,
     /// When the next request is due; `None` while one is in flight.
     pub due_ns: Option<u64>,
@@ -70,7 +69,7 @@ impl Series {
             search: None,
             peer: None,
             shared_failures: 0,
-            first: None,
+            effects: None,
             error: String::new(),
             due_ns: Some(0),
             client: 0,
@@ -119,14 +118,6 @@ impl Series {
             (Some(_), _) => {}
             (None, Some(_)) => self.shared_failures += 1,
             (None, None) => self.add(false),
-        }
-    }
-
-    pub fn count_in_pair(&mut self, call: &Call, has_succeeded: bool, nodes: u16) {
-        self.first = (has_succeeded && call.f.name() != self.f).then(|| call.clone());
-        if self.first.is_none() {
-            (self.served, self.requests) = (self.served + u64::from(has_succeeded), self.requests + 1);
-            self.node = Node(self.node.0 % nodes + 1);
         }
     }
 

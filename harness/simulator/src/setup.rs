@@ -93,6 +93,12 @@ pub struct WorkloadSpec {
     /// The percentage of micro-operations that are reads, or `None` for the workload's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads: Option<u32>,
+    /// The consistency model to check, if it is not the system's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expect: Option<Promise>,
+    /// The isolation level to check, if it is not the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<String>,
 }
 
 impl WorkloadSpec {
@@ -105,6 +111,8 @@ impl WorkloadSpec {
             ops_per_key: None,
             txn_length: None,
             reads: None,
+            expect: None,
+            isolation: None,
         }
     }
 
@@ -117,7 +125,12 @@ impl WorkloadSpec {
             ops_per_key: self.ops_per_key,
             txn_length: self.txn_length,
             reads: self.reads,
-            promise,
+            promise: self.expect.unwrap_or(promise),
+            isolation: self
+                .isolation
+                .as_ref()
+                .and_then(|level| level.parse().ok())
+                .unwrap_or_default(),
             agrees_within_ms,
             ..Default::default()
         }

@@ -12,6 +12,8 @@ mod profile;
 mod settings;
 pub(crate) mod slowness;
 
+pub use load::draw_failing_transactions;
+
 use std::collections::BTreeMap;
 use std::str::FromStr;
 

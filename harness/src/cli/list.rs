@@ -210,7 +210,11 @@ fn settings() -> Vec<ListRow> {
 fn list_mutants() -> Vec<ListRow> {
     let row = |mutant: &perjury_systems::replica::MutantInfo| {
         let difficulty = format!("{:?}", mutant.difficulty).to_lowercase();
-        let unmask = format!("--workload {} --nemesis {}", mutant.workload, mutant.nemesis);
+        let nodes = if mutant.moment == "even" { " --nodes 4" } else { "" };
+        let unmask = format!(
+            "--workload {} --nemesis {}{nodes}",
+            mutant.workload, mutant.nemesis
+        );
         let columns = [
             ("id", mutant.id),
             ("difficulty", &difficulty),

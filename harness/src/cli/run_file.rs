@@ -50,7 +50,11 @@ pub fn find(store: &StoreArg, name: &str) -> Result<RunSource, CommandError> {
     let folder = super::runs::find(store, name)?;
     let plan = folder.path().join(PLAN);
     if plan.is_file() {
-        let case = parse(&plan, &text(&plan)?)?;
+        let mut case = parse(&plan, &text(&plan)?)?;
+        // Earlier versions stored these only in the record.
+        if let Ok(test) = folder.read_test() {
+            (case.setup.workload.expect, case.setup.workload.isolation) = (test.expected, test.isolation);
+        }
         return Ok(RunSource::Case(Box::new(case), plan));
     }
     Ok(RunSource::Run(folder))

@@ -4,7 +4,9 @@ use super::{assert_contains, rejects};
 use crate::framework::{Sandbox, USAGE};
 
 tests! {
-    []: explore_reports_completeness_and_violations,
+    []: a_replay_checks_the_same_guarantee,
+        the_memory_system_has_one_node,
+        explore_reports_completeness_and_violations,
         a_scripted_schedule_detects_its_mutant,
         proof_of_work_agrees_with_the_formula,
         a_black_box_replay_does_not_report_unchecked_invariants,
@@ -100,4 +102,19 @@ fn a_failure_is_replayed_bit_for_bit_from_a_run_a_seed_or_a_file_and_shrinks(san
         let rejected = elsewhere.expect(&format!("{command} damaged.json"), USAGE, &[]);
         assert_contains(&rejected.stderr, &["damaged.json", &line]);
     }
+}
+
+fn a_replay_checks_the_same_guarantee(sandbox: &Sandbox) {
+    let test = "test --env sim --system nwr --n 3 --w 1 --r 1 -n partition --expect regular -t 10s --seed 11";
+    sandbox.expect(test, 1, &[]);
+    sandbox.expect("replay results/runs/latest/plan.json", 1, &["bit-identical"]);
+}
+
+fn the_memory_system_has_one_node(sandbox: &Sandbox) {
+    sandbox.expect("test --system memory -t 1s", 0, &[]);
+    sandbox.expect(
+        "test --system memory --nodes 3",
+        crate::framework::USAGE,
+        &["single node"],
+    );
 }

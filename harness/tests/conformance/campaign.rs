@@ -1,6 +1,5 @@
 //! Runs many cases at once, and counts their wrong and unknown verdicts.
 
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 
@@ -63,44 +62,14 @@ impl<'a> Campaign<'a> {
         Ok(Campaign { mode, runs })
     }
 
-    /// The cases were selected from this many seeds.
-    pub fn check_verdicts(&self, seeds: u64) -> Result<(), Failed> {
-        let mut by_cause: BTreeMap<_, (usize, Vec<String>)> = BTreeMap::new();
-        for (case, outcome) in &self.runs {
-            let Some(failure) = outcome.failure() else {
-                continue;
-            };
-            let known = outcome.known_mistake(&case.to_string());
-            let limit = known.map_or(0, |known| known.limit(seeds));
-            let (_, failures) = by_cause
-                .entry(known.map(|known| known.cause))
-                .or_insert((limit, Vec::new()));
-            failures.push(format!(
-                "{case}\n{failure}  repeat   {}\n",
+    pub fn check_verdicts(&self) -> Result<(), Failed> {
+        let failures = Vec::from_iter(self.runs.iter().filter_map(|(case, outcome)| {
+            Some(format!(
+                "{case}\n{}  repeat   {}\n",
+                outcome.failure()?,
                 rerun(*case, self.mode)
-            ));
-        }
-        let mut failures = Vec::new();
-        for (cause, (limit, cases)) in by_cause {
-            if let Some(cause) = cause {
-                println!(
-                    "known wrong verdicts: {}, of at most {limit}, because {cause}",
-                    cases.len()
-                );
-            }
-            if cases.len() > limit {
-                failures.extend(cases);
-            }
-        }
-        if failures.is_empty() && std::env::var_os("CONFORMANCE_KEEP").is_none() {
-            for folder in self
-                .runs
-                .iter()
-                .filter_map(|(_, outcome)| outcome.folder.as_ref())
-            {
-                std::fs::remove_dir_all(folder)?;
-            }
-        }
+            ))
+        }));
         let (count, total) = (failures.len(), self.runs.len());
         match count {
             0 => Ok(()),

@@ -19,7 +19,6 @@ mod files;
 mod folder;
 mod habit;
 mod known;
-mod known_mistakes;
 mod load;
 mod login;
 pub mod node;
@@ -92,7 +91,7 @@ pub fn run_selection(mut arguments: Arguments) -> ExitCode {
 /// These start no cluster of processes.
 fn simulated_tests() -> impl Iterator<Item = Test> {
     let seeds = sizes(50, SEEDS, SEEDS);
-    let campaign = move || selection::check(&Family::simulated_cases(1..=seeds), seeds, Mode::Simulated);
+    let campaign = move || selection::check(&Family::simulated_cases(1..=seeds), Mode::Simulated);
     let tests = [
         test!("simulated::no_verdict_is_wrong", campaign),
         test!("simulated::a_seed_repeats_its_run", repeats_exactly),
@@ -124,7 +123,7 @@ fn real_tests() -> impl Iterator<Item = Test> {
         let name = description.split(',').next().unwrap_or_default();
         // A busy machine makes results unknown, so this does not check their share.
         test!(name, move || Campaign::run(&cases, Mode::Processes)?
-            .check_verdicts(1))
+            .check_verdicts())
     });
     cases
         .chain(services::tests())

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use crate::conformance::folder::{Folder, Mode, OUTPUT, RUNS};
-use crate::conformance::known_mistakes::KnownMistake;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Truth {
@@ -105,11 +104,6 @@ impl Outcome {
         }
         self.folder = self.mistake.map(|_| folder.keep());
         self
-    }
-
-    pub fn known_mistake(&self, case: &str) -> Option<&'static KnownMistake> {
-        let output = std::fs::read_to_string(self.folder.as_ref()?.join(OUTPUT)).ok()?;
-        KnownMistake::find(self.mistake?, case, &output)
     }
 
     /// Describes a wrong verdict.

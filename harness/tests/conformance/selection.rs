@@ -40,21 +40,21 @@ impl Family {
 }
 
 /// Runs a campaign, and checks its verdicts and their shares.
-pub fn check(cases: &Cases, seeds: u64, mode: Mode) -> Result<(), Failed> {
+pub fn check(cases: &Cases, mode: Mode) -> Result<(), Failed> {
     let campaign = Campaign::run(cases, mode)?;
     let shares = campaign.check_shares();
-    campaign.check_verdicts(seeds).and(shares)
+    campaign.check_verdicts().and(shares)
 }
 
-fn compare_modes(cases: &Cases, seeds: u64) -> Result<(), Failed> {
+fn compare_modes(cases: &Cases) -> Result<(), Failed> {
     let (simulated, real) = (
         Campaign::run(cases, Mode::Simulated)?,
         Campaign::run(cases, Mode::Processes)?,
     );
     let agreement = simulated.check_agreement(&real);
     simulated
-        .check_verdicts(seeds)
-        .and(real.check_verdicts(seeds))
+        .check_verdicts()
+        .and(real.check_verdicts())
         .and(agreement)
 }
 
@@ -89,9 +89,9 @@ pub fn tests() -> Result<Vec<Test>, Failed> {
     cases.retain(|case| pattern.is_match(&case.to_string()));
     if !cases.is_empty() {
         tests.push(test!("campaign", move || match &*mode {
-            "simulated" => check(&cases, count, Mode::Simulated),
-            "both" => compare_modes(&cases, count),
-            _ => check(&cases, count, Mode::Processes),
+            "simulated" => check(&cases, Mode::Simulated),
+            "both" => compare_modes(&cases),
+            _ => check(&cases, Mode::Processes),
         }));
     }
     if tests.is_empty() {

@@ -8,7 +8,8 @@ use crate::framework::plans::fault;
 use crate::framework::{Sandbox, USAGE};
 
 tests! {
-    []: a_shrunk_failure_is_portable_and_passes_after_the_fix, faults_without_effect_are_no_evidence,
+    []: a_run_with_too_little_work_is_repeated_for_longer,
+        a_shrunk_failure_is_portable_and_passes_after_the_fix, faults_without_effect_are_no_evidence,
         the_library_runs_a_folder, replay_applies_a_setting_or_rejects_it;
 }
 
@@ -87,4 +88,14 @@ fn replay_applies_a_setting_or_rejects_it(sandbox: &Sandbox) {
     replay("--set bug=reads-a-cache").expect(1, &["--set bug=reads-a-cache"]);
     sandbox.expect("test --env sim -t 1s --seed 1", 0, &[]);
     replay("--set a=1").expect(USAGE, &["--set cannot change"]);
+}
+
+fn a_run_with_too_little_work_is_repeated_for_longer(sandbox: &Sandbox) {
+    write_project(sandbox, 1);
+    let file = sandbox.read("bugs/a.json");
+    sandbox.write(
+        "bugs/a.json",
+        file.replace("\"effective_faults\"", "\"operations\":500,\"effective_faults\""),
+    );
+    sandbox.expect("regress bugs --runs 1", 0, &["does not count", "at least 500"]);
 }

@@ -109,15 +109,19 @@ fn a_follower_may_name_a_new_leader_if_the_file_has_a_ready_check() {
 }
 
 fn a_follower_that_gives_only_server_errors_is_reported() {
-    for (error, expected) in [
-        ("500 not leader", vec![ExcuseKind::AllowedRejection; 2]),
-        ("421 not leader", vec![]),
+    for (error, exit_code, expected) in [
+        (
+            "500 not leader",
+            exit::UNKNOWN,
+            vec![ExcuseKind::AllowedRejection; 2],
+        ),
+        ("421 not leader", exit::VALID, vec![]),
     ] {
         let finished =
             Scenario::default().run(|_, attempt| (attempt.node != Node(1)).then(|| unknown(error)));
         let verdict = verdict_of(&finished);
         let excuses = Vec::from_iter(verdict.excused.iter().map(|one| one.excuse));
-        assert_eq!((verdict.exit_code, excuses), (exit::VALID, expected));
+        assert_eq!((verdict.exit_code, excuses), (exit_code, expected));
     }
 }
 
@@ -183,7 +187,7 @@ fn a_store_that_stops_accepting_fresh_keys_is_reported() {
     let verdict = verdict_of(&finished);
     assert_eq!(
         (verdict.exit_code, verdict.excused[0].excuse),
-        (exit::VALID, ExcuseKind::AllowedRejection)
+        (exit::UNKNOWN, ExcuseKind::FixedKeys)
     );
 }
 
@@ -208,7 +212,7 @@ fn each_request_of_the_scan_workload_is_compared() {
         ("read", 75, "500", true),
         ("delete_range", 100, "500", true),
         ("delete_range", 100, "timeout", true),
-        ("delete_range", 100, "404 no keys", false),
+        ("delete_range", 100, "404 no keys", true),
     ] {
         let rng = RefCell::new(stream(1, "failures"));
         let finished = Scenario::of("scan").run(|now_ms, attempt| {

@@ -81,10 +81,10 @@ impl Scenario {
         })
     }
 
-    /// Successful reads get fixed values, so the history is not worth checking.
+    /// Successful reads get fixed values, so the history is not worth checking. Only the updates after the main phase are kept.
     pub fn run_with(self, respond: impl Fn(u64, &Attempt) -> Response) -> FinishedTest {
         let (has_data, empty_until_ms) = (matches!(self.workload, "register" | "scan"), self.empty_until_ms);
-        self.run_on_store(|now_ms, attempt, _| {
+        self.run_on_store(|now_ms, attempt, store| {
             let (mut response, call) = (respond(now_ms, attempt), &attempt.call);
             if let Answer::Ok { value, .. } = &mut response.0 {
                 match call.f.name() {
@@ -92,6 +92,18 @@ impl Scenario {
                     _ if !has_data || call.writes() || now_ms < empty_until_ms => {}
                     "scan" => *value = vec![Value::Text(format!("{}0", call.key).into())].into(),
                     _ => *value = Value::Int(1),
+                }
+                let is_kept =
+                    call.writes() || call.f.name() == "txn" || !store.versions(&call.key).is_empty();
+                match call.f.name() {
+                    _ if now_ms <= END_MS || !is_kept => {}
+                    "delete_range" => store.truncate(0),
+                    "scan" | "acquire" | "release" => {}
+                    _ => {
+                        if let Answer::Ok { value: result, .. } = store.apply(now_ms * MS, call) {
+                            *value = result;
+                        }
+                    }
                 }
             }
             response

@@ -115,7 +115,7 @@ impl Group {
     }
 
     /// A scan or a range delete.
-    fn call(&self, f: &str, range: Value) -> Call {
+    pub fn call(&self, f: &str, range: Value) -> Call {
         Call {
             f: f.into(),
             key: self.prefix.clone(),

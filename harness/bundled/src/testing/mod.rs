@@ -47,6 +47,7 @@ impl BundledSystem {
         self.case.clone().unwrap_or_else(|| {
             let mut setup = to_setup(record);
             setup.max_events *= u64::from(record.nodes.div_ceil(MAX_NODES));
+            perjury_simulator::swarm::draw_failing_transactions(&mut setup);
             new_case(setup, true)
         })
     }
@@ -70,7 +71,11 @@ impl Environment for BundledSystem {
             )));
         };
         let system = &*target.system;
-        record.nodes = spec.nodes.unwrap_or(DEFAULT_NODES);
+        let is_single = system == "memory";
+        record.nodes = spec.nodes.unwrap_or(if is_single { 1 } else { DEFAULT_NODES });
+        if is_single && record.nodes > 1 {
+            return Err(Error::usage("memory is a single node\nhint: omit --nodes"));
+        }
         if record.nodes > MAX_NODES && !(system == "gossip" && target.simulated) {
             return Err(Error::Usage(format!(
                 "--nodes is at most {MAX_NODES}, except for --system gossip --env sim"

@@ -16,6 +16,8 @@ pub fn to_setup(record: &TestRecord) -> Setup {
             values: record.values.map(|values| values.min(u64::from(u32::MAX)) as u32),
             txn_length: record.txn_length,
             reads: record.reads,
+            expect: record.expected,
+            isolation: record.isolation.clone(),
             ..WorkloadSpec::named(&record.workload)
         },
         settings: record.settings.clone(),

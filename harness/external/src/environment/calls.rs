@@ -242,6 +242,19 @@ impl Calls {
         Some(Call { f, value, ..call })
     }
 
+    /// The function and the argument of a request that shows the state of a key, and changes nothing.
+    pub(super) fn read_of_state(&self) -> Option<(String, Json)> {
+        if let Some(model) = &self.model {
+            return ModelWorkload::probe(model).map(|read| (read.f.name().to_owned(), to_json(&read.value)));
+        }
+        let f = match self.system_file.clients.has_driver() {
+            true => "read",
+            false => key_of(&self.workload, &Function::Read),
+        };
+        let keys = required_keys(&self.workload);
+        (keys.contains(&"read") || keys.contains(&"members")).then(|| (f.to_owned(), Json::Null))
+    }
+
     /// Completes the request for a call. `addressed` has its id, client, node, leader, timeout and values from `setup`.
     pub(super) fn request_for(&mut self, call: &Call, addressed: Request, is_ending: bool) -> Request {
         // The argument may be an earlier result.

@@ -12,6 +12,7 @@ mod exits;
 mod failpoints;
 mod faults;
 mod inspection;
+mod last_resends;
 mod leader;
 mod login;
 mod logs;

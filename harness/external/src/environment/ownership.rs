@@ -82,6 +82,12 @@ impl ExternalCluster {
             )?;
             self.read_unused(&read, unused.clone(), deadline)?;
         }
+        // This shows how the service reports a missing object, so that a router's 404 is another form.
+        if let Some(read) = confirmed.read_by_kept() {
+            let request = self.read_request(&read, (self.unused_key(), unused));
+            let response = self.exchange(request, REQUEST_LIMIT)?;
+            self.drivers.forms.count_probe(&response);
+        }
         Ok(())
     }
 

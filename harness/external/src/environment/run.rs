@@ -65,6 +65,7 @@ impl ExternalCluster {
     /// Completes the checks of the nodes' data, and stops the cluster. Returns what that data and the nodes' own output show.
     pub fn finish(&mut self, finished: &mut FinishedTest) -> Inspection {
         let data = self.finish_data_checks(finished);
+        self.resend_last(finished);
         self.calls.finish_run(finished);
         finished.responses.forms.extend(self.forms());
         finished.responses.ok = self

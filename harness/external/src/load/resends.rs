@@ -66,6 +66,8 @@ pub struct Resends {
     /// The latest operations that were acknowledged, and the first that were indeterminate since a restart.
     acknowledged: VecDeque<Request>,
     indeterminate: Vec<Request>,
+    /// Operations that were acknowledged before the last restart, and not resent since. They are resent after the test.
+    pub spare: Vec<Request>,
     /// The restarts that no resend has followed yet.
     restarts: Vec<Restart>,
     /// The resends after a restart that await their response.
@@ -136,6 +138,7 @@ impl Resends {
             may_lose_writes,
             acknowledged: VecDeque::new(),
             indeterminate: Vec::new(),
+            spare: Vec::new(),
             restarts: Vec::new(),
             late: BTreeMap::new(),
             rejected: Vec::new(),
@@ -212,6 +215,9 @@ impl Resends {
         } else {
             LATE_ACKNOWLEDGED.min(self.acknowledged.len() / ACKNOWLEDGED_PER_RESEND)
         };
+        if !self.may_lose_writes {
+            self.spare = Vec::from_iter(self.acknowledged.iter().rev().take(LATE_ACKNOWLEDGED).cloned());
+        }
         if count + self.indeterminate.len() > 0 && self.restarts.iter().all(|other| other.node != node) {
             let all = &self.acknowledged;
             let mut acknowledged = Vec::from_iter(all.iter().skip(all.len() / 4).take(all.len() / 2));

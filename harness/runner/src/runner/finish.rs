@@ -2,7 +2,7 @@
 
 use perjury_nemesis::Node;
 use perjury_verdict::{DoubtKind, Observations, TestFacts};
-use perjury_workloads::{Coverage, Gap, GapKind, MinimumCoverage, Situation};
+use perjury_workloads::{Coverage, Gap, GapKind, MinimumCoverage};
 
 use super::Runner;
 use super::recovery::WriteCheck;
@@ -118,18 +118,6 @@ impl Runner {
                 .filter(|one| one.is_contention())
                 .for_each(|one| one.gap = None);
         }
-        situations.extend(
-            self.late_swaps()
-                .filter(|_| self.seen.accepted_write)
-                .map(|count| {
-                    let detail = ". They failed even with the value of a write that had just succeeded";
-                    Situation::new("successful compare-and-sets after the last fault", count).at_least(
-                        1,
-                        GapKind::LastingErrors,
-                        detail,
-                    )
-                }),
-        );
         // With too few operations, every situation is rare.
         if coverage.gap_kinds.contains(&GapKind::TooFewOperations) {
             situations

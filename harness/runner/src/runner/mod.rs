@@ -1,6 +1,6 @@
 //! The runner's state machine: it receives inputs with their times, and returns actions.
 
-mod comparison;
+mod exam;
 mod exchanges;
 mod finish;
 mod key_trial;
@@ -43,7 +43,7 @@ use crate::record::HistoryRecorder;
 use crate::script::{Script, ScriptedOperation};
 use crate::step::{Action, Answer, ClusterView, DRIVER_TIMEOUT, Input, Notice, Phase, Receipt};
 use crate::timers::{Timer, Timers};
-use comparison::Comparison;
+use exam::Comparison;
 use planned_load::PlannedLoad;
 use recovery::WriteCheck;
 use restart::Restart;
@@ -100,8 +100,6 @@ pub struct Runner {
     planned_load: PlannedLoad,
     /// Whether clients can be sent to the nodes that a fault has spared. Steps and pinned clients cannot.
     probes_outages: bool,
-    /// Whether a compare-and-set has succeeded outside the history.
-    has_late_swap: bool,
     pub(crate) pacing: Pacing,
     /// Only for external systems.
     pub(crate) watch: Option<FailoverWatch>,
@@ -188,7 +186,6 @@ impl Runner {
             stall: Stall::default(),
             planned_load: PlannedLoad::default(),
             probes_outages,
-            has_late_swap: false,
             watch: external.map(|external| FailoverWatch::new(options.nodes, external)),
             call_log: external.filter(|one| one.keeps_checkpoints).map(|_| CallLog {
                 seed: options.seed,

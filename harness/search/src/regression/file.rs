@@ -17,10 +17,7 @@ use crate::files::{focus_json, plan_json, program_json};
 
 /// The key of the format's version.
 const FORMAT_KEY: &str = "perjury_regression";
-const FORMAT: u64 = 2;
-
-/// A file without `crash_focus` keeps the format that earlier versions read.
-const LIVE_FORMAT: u64 = 1;
+const FORMAT: u64 = 3;
 
 /// The fields of a spec that have their own key, or belong to a single run.
 const NOT_OPTIONS: [&str; 8] = [
@@ -104,7 +101,7 @@ impl RegressionFile {
             !is_off && !NOT_OPTIONS.contains(&name.as_str())
         });
         Ok(RegressionFile {
-            perjury_regression: LIVE_FORMAT,
+            perjury_regression: FORMAT,
             failure: paths::portable_kind(failure),
             reproduced,
             coverage,
@@ -119,7 +116,6 @@ impl RegressionFile {
 
     /// Makes it a test of crash states.
     pub fn set_crash_focus(&mut self, focus: CrashFocus) {
-        self.perjury_regression = FORMAT;
         self.crash_focus = Some(CrashFocus {
             failure: self.failure.clone(),
             ..focus
@@ -157,7 +153,7 @@ impl RegressionFile {
             .trim_start_matches('\u{feff}');
         let json: Value = serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
         match json.get(FORMAT_KEY) {
-            Some(version) if *version == FORMAT || *version == LIVE_FORMAT => {}
+            Some(version) if (1..=FORMAT).any(|known| *version == known) => {}
             Some(version) => {
                 return Err(format!(
                     "the file has format {version}, but this version of Perjury reads formats up to {FORMAT}"
@@ -272,6 +268,7 @@ mod tests {
         let coverage = RequiredCoverage {
             no_fresh_keys: false,
             effective_faults: 1,
+            operations: seed,
             allowed_gaps: ALLOWABLE_GAPS.into(),
         };
         let rate = Rate {

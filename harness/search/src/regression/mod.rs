@@ -12,6 +12,7 @@ use perjury_results::crash_states::CrashFocus;
 use perjury_results::regression::RegressionResult;
 use perjury_results::{Evidence, RunOutcome, plural};
 use perjury_verdict::ExcuseKind;
+use perjury_verdict::regression::count_operations;
 
 use crate::launcher::{Launcher, ScratchRun};
 pub(crate) use file::RegressionFile;
@@ -25,6 +26,13 @@ pub const TEST_NAME: &str = "regress";
 
 /// A file is unknown once this many runs did not count, plus two for each pass.
 const MAX_UNKNOWN_RUNS: u32 = 8;
+
+/// If a run does too little work, the next ones get this much more time than it would have needed, up to a multiple of the file's.
+const EXTENSION_MARGIN: f64 = 1.25;
+const MAX_EXTENSION: u32 = 30;
+
+/// With fewer operations during a fault, a run has not tested it.
+const MIN_TRIES_DURING_FAULT: usize = 10;
 
 /// What a run takes besides its main phase, until one has been timed.
 const TYPICAL_OVERHEAD: Duration = Duration::from_secs(3);
@@ -212,13 +220,14 @@ impl Regression {
         launcher: &dyn Launcher,
         events: &Events,
     ) -> Result<()> {
-        let began = Instant::now();
+        let (began, mut time_limit) = (Instant::now(), self.spec.time_limit);
         while result.passed < self.required {
             let seed = first_seed.wrapping_add(result.runs.into());
             let scratch = ScratchRun::launch(
                 launcher,
                 &TestSpec {
                     seed,
+                    time_limit,
                     ..self.spec.clone()
                 },
                 store,
@@ -237,7 +246,15 @@ impl Regression {
             };
             let evidence = scratch.evidence()?;
             let (faults, coverage) = (effective_faults(&evidence), &self.file.coverage);
-            let outcome = coverage.count(verdict, faults);
+            let (operations, is_tried) = (count_operations(verdict), has_tried_during_faults(&evidence));
+            let outcome = coverage.count(verdict, faults, is_tried);
+            if operations < coverage.operations {
+                let factor = EXTENSION_MARGIN * coverage.operations as f64 / operations.max(1) as f64;
+                let longest = self.spec.time_limit.map(|limit| limit * MAX_EXTENSION);
+                let longer =
+                    |limit: Duration| Duration::from_millis((limit.as_millis() as f64 * factor) as u64);
+                time_limit = time_limit.map(longer).min(longest);
+            }
             for (what, count) in verdict.allowed_failures() {
                 *result.allowed.entry(what).or_default() += count;
             }
@@ -257,7 +274,14 @@ impl Regression {
                     "Run {} has a failure that is neither proven nor ruled out: {}",
                     result.runs, failure.description
                 ),
-                (RunOutcome::Unknown, None) if coverage.count(verdict, usize::MAX) == RunOutcome::Valid => {
+                (RunOutcome::Unknown, None) if operations < coverage.operations => format!(
+                    "Only {} succeeded, but every failing run had at least {}, so further runs are longer.",
+                    plural(operations, "operation"),
+                    coverage.operations
+                ),
+                (RunOutcome::Unknown, None)
+                    if coverage.count(verdict, usize::MAX, is_tried) == RunOutcome::Valid =>
+                {
                     format!(
                         "Only {} took effect on the intended nodes, but every failing run had at least {}.",
                         plural(faults as u64, "fault"),
@@ -295,4 +319,20 @@ impl Regression {
         result.outcome = RunOutcome::Valid;
         Ok(())
     }
+}
+
+/// Whether clients began enough operations while each fault was active.
+fn has_tried_during_faults(evidence: &Evidence) -> bool {
+    let mut spans = evidence
+        .faults
+        .iter()
+        .filter_map(|fault| Some(fault.injected_at?..fault.healed_at?));
+    spans.all(|span| {
+        let during = evidence
+            .history
+            .operations
+            .iter()
+            .filter(|one| span.contains(&one.invoked.time));
+        during.count() >= MIN_TRIES_DURING_FAULT
+    })
 }

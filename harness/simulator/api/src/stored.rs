@@ -179,6 +179,8 @@ pub fn from_setup(setup: &Setup, name: &str, environment: &str, command: String)
         values: workload.values.map(u64::from),
         txn_length: workload.txn_length,
         reads: workload.reads,
+        expected: workload.expect,
+        isolation: workload.isolation.clone(),
         time_limit_ms: options.time_limit_ms,
         request_timeout_ms: options.request_timeout_ms,
         recovery_limit_ms: options.recovery_limit_ms,

@@ -69,7 +69,7 @@ pub(super) fn draw_lull(setup: &mut Setup) {
 }
 
 /// Makes some transactions fail in half of the runs that have any.
-pub(super) fn draw_failing_transactions(setup: &mut Setup) {
+pub fn draw_failing_transactions(setup: &mut Setup) {
     let rng = &mut stream(setup.options.seed, "failing-transactions");
     let has_store =
         registry::find_system(&setup.system).is_some_and(|system| system.workloads.contains(&"txn-append"));

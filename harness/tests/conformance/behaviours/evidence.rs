@@ -62,7 +62,7 @@ fn a_compare_and_set_has_to_succeed_after_the_last_fault() {
         .options("-w cas --fresh-keys off --rate 100")
         .kill(1500, &["n1"])
     };
-    store(false).gets(0, &[]).prints(&["after the last fault: 1"]);
+    store(false).gets(0, &[]);
     store(true).gets(2, &["lasting-errors"]);
 }
 

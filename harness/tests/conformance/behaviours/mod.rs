@@ -1,9 +1,11 @@
 //! Particular behaviours of stores, each with the result that it must get.
 
+mod ambiguity;
 mod copies;
 mod data_checks;
 mod default_load;
 mod evidence;
+mod exam;
 mod flows;
 mod fresh_keys;
 mod guarantees;
@@ -24,10 +26,12 @@ mod support;
 mod try_system;
 
 tests! {
+    ..ambiguity::tests();
     ..copies::tests();
     ..data_checks::tests();
     ..default_load::tests();
     ..evidence::tests();
+    ..exam::tests();
     ..flows::tests();
     ..fresh_keys::tests();
     ..guarantees::tests();

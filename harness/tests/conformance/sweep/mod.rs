@@ -209,7 +209,7 @@ impl Case {
         let (name, has_images) = (self.to_string(), self.setting.has_images());
         let cases: Cases = vec![Box::new(self)];
         let test = test!(name, move || Campaign::run(&cases, Mode::Processes)?
-            .check_verdicts(1));
+            .check_verdicts());
         test.needs(has_images.then_some(CRASH_STATES).as_slice())
     }
 }

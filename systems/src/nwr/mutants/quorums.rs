@@ -40,7 +40,7 @@ crate::skeleton::rules::declare_mutants! { "nwr":
         mutation: ShortOfQuorum(|_| PartialWriteAnswer::Done);
     Q29 more Easy "quorum-sum-geq": "treats W + R = N as a strict quorum",
         source: "Gifford §2: more than N",
-        test: "register" under "none" with "w=1",
+        test: "register" under "packets" with "w=1",
         finding: "a stale read",
         mutation: Intersect(|w, r, n| w + r >= n);
     Q24 core Easy "serve-before-transfer": "reads from a key's new replicas before they have the data",

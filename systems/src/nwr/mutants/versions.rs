@@ -41,12 +41,12 @@ crate::skeleton::rules::declare_mutants! { "nwr":
         mutation: ActorLife(|_| 0);
     Q22 core Easy "sibling-dropped": "keeps only the newer of two concurrent versions",
         source: "Riak (Jepsen): last write wins",
-        test: "set" under "none" with "versions=vector", "reads=abd",
+        test: "set" under "packets" with "versions=vector", "reads=abd",
         finding: "an acknowledged element is lost (Q-I6)",
         mutation: KeepsSibling(|_| false);
     Q23 more Easy "vv-compare-sum": "compares version vectors by the sum of their counts",
         source: "Parker et al., 1983",
-        test: "set" under "none" with "versions=vector", "reads=abd",
+        test: "set" under "packets" with "versions=vector", "reads=abd",
         finding: "an acknowledged element is lost (Q-I6)",
         mutation: OrderOf(by_sum);
 }

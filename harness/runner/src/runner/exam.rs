@@ -1,24 +1,25 @@
-//! Compares how an external system serves after the faults with how it served before them.
+//! The exam that ends a test: whether an external system serves as it did before the faults.
 //!
 //! One success shows nothing about other nodes or requests, so each gets a series. The reads come first, and are in the history
 //! unless they may lag. The writes follow the last write, and are not. Neither are the requests at a node that seems to have
-//! stopped serving them.
+//! stopped serving them, nor the last part, which reads back the effect of each kind of update.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use perjury_core::history::PRECONDITION_FAILED;
-use perjury_core::{Function, Outcome, Value};
+use perjury_core::{Function, Key, Outcome, Value};
 use perjury_nemesis::Node;
 use perjury_verdict::requests::{Ending, Exchange, Stage};
 use perjury_verdict::{Circumstance, Failure, Incident};
-use perjury_workloads::kafka::{COMPACTED, WATCH};
-use perjury_workloads::lock::{ACQUIRE, RELEASE};
+use perjury_workloads::kafka::{COMPACTED, POLL, WATCH};
+use perjury_workloads::lock::RELEASE;
 use perjury_workloads::scan::{DELETE_RANGE, SCAN};
 use perjury_workloads::{Call, GapKind};
 
 use super::exchanges::function_of;
 use super::recovery::WriteCheck;
 use crate::clients::{OpenOperation, Purpose};
+use crate::effects::{EffectCheck, Progress, Step, last_write, source_of};
 use crate::options::MS;
 use crate::record::OperationResult;
 use crate::runner::Runner;
@@ -26,7 +27,7 @@ use crate::series::{Series, Target};
 use crate::step::Action;
 use crate::timers::Timer;
 
-/// The writes that can be repeated at will. Of the others, only deletes and the last write are sent, until one succeeds.
+/// The writes that can be repeated at will. Of the others, the last write is sent until one succeeds.
 const REPEATABLE: [&str; 6] = ["write", "cas", "add", "append", "increment", "txn"];
 
 /// A series without a failure ends after this many requests, or after `SLOW_NS`. A search of crash states uses fewer.
@@ -37,6 +38,9 @@ const SLOW_NS: u64 = 1_000 * MS;
 /// The least pause within a series that had a failure.
 const PAUSE_NS: u64 = 25 * MS;
 
+/// The pause before a read that has not shown an effect is repeated.
+const LAG_PAUSE_NS: u64 = 100 * MS;
+
 /// The series that have not ended.
 #[derive(Debug)]
 pub(super) struct Comparison {
@@ -44,6 +48,8 @@ pub(super) struct Comparison {
     /// When the next request of any series is due.
     next_ns: u64,
     series: Vec<Series>,
+    /// Those that follow one at a time, each with its own deadline.
+    checks: VecDeque<Series>,
 }
 
 impl Runner {
@@ -55,7 +61,7 @@ impl Runner {
             .iter()
             .filter(|_| !self.has_own_operations());
         let series = reads.flat_map(|(f, (node, _))| self.plan_series(f, *node, false));
-        self.begin_comparison(series.collect(), out);
+        self.begin_comparison(series.collect(), VecDeque::new(), out);
     }
 
     /// Called when the cluster has accepted the last write.
@@ -67,7 +73,7 @@ impl Runner {
         let Some((Some(last), leader)) = accepted.map(|one| (one.f.as_deref(), one.node)) else {
             return self.finish_test(out);
         };
-        let mut series = Vec::new();
+        let (mut series, mut checks) = (Vec::new(), VecDeque::new());
         for f in BTreeSet::from_iter(requests.earlier_successes().filter_map(|one| one.f.as_deref())) {
             let is_repeatable = self.is_repeatable(f);
             // If the file does not recognize a mismatch, that looks like an error.
@@ -76,13 +82,10 @@ impl Runner {
                     .exchanges
                     .iter()
                     .any(|one| one.ending == Ending::Mismatch);
-            if is_readable
-                && (is_repeatable
-                    || f == last
-                    || matches!(f, "delete" | DELETE_RANGE) && !self.has_own_operations())
-            {
+            if is_readable && (is_repeatable || f == last) {
                 series.extend(self.plan_series(f, leader, !is_repeatable));
             }
+            checks.extend(self.plan_effect_checks(f, leader));
         }
         let has_leader = series
             .iter()
@@ -93,19 +96,37 @@ impl Runner {
             .filter(|node| has_leader && *node != leader);
         series.extend(followers.map(|node| Series::new(last, node, Target::Follower, 0.0, true)));
         series.retain(|one| one.f != last || one.target != Target::Leader || !one.needs_one);
-        series.extend(self.plan_suspects(&series));
-        if self.late_swaps() == Some(0) {
-            series.push(Series::new("cas", leader, Target::Pair, 0.0, true));
+        series.extend(self.plan_suspects(series.iter().chain(&checks)));
+        self.begin_comparison(series, checks, out);
+    }
+
+    /// Series that read back the effect of `f`. Only deletes need more than one success, since no other series has them.
+    fn plan_effect_checks(&self, f: &str, leader: Node) -> Vec<Series> {
+        if self.has_own_operations() || self.restart.is_some() || source_of(f, self.has_reads()).is_none() {
+            return Vec::new();
         }
-        if last == ACQUIRE && !self.has_own_operations() && self.counter.has_succeeded(&RELEASE.into()) {
-            series.push(Series::new(RELEASE, leader, Target::Pair, 0.0, true));
+        let mut all = match f {
+            // A lock may belong to the node that granted it.
+            RELEASE => vec![Series::new(f, leader, Target::Leader, 0.0, true)],
+            _ => self.plan_series(f, leader, !matches!(f, "delete" | DELETE_RANGE)),
+        };
+        for series in &mut all {
+            series.effects = Some(EffectCheck::default());
         }
-        self.begin_comparison(series, out);
+        all
+    }
+
+    fn has_reads(&self) -> bool {
+        self.counter.has_succeeded(&Function::Read)
+    }
+
+    fn reads_may_lag(&self) -> bool {
+        self.options.external.as_ref().is_none_or(|one| one.reads_may_lag)
     }
 
     /// Series for the requests that a node has served and then failed, unless they are `planned` at each node. With fewer than two
     /// other nodes, the one that serves them may be the leader.
-    fn plan_suspects(&self, planned: &[Series]) -> Vec<Series> {
+    fn plan_suspects<'s>(&self, planned: impl Iterator<Item = &'s Series> + Clone) -> Vec<Series> {
         let (requests, nodes) = (&self.seen.requests, self.serving_nodes());
         if requests.followers_reject || nodes.len() < 3 || self.restart.is_some() {
             return Vec::new();
@@ -113,7 +134,7 @@ impl Runner {
         let mut series = Vec::new();
         for (f, failed) in &self.baseline.failed_calls {
             if planned
-                .iter()
+                .clone()
                 .any(|one| one.f == *f && one.target == Target::Node)
             {
                 continue;
@@ -139,31 +160,6 @@ impl Runner {
         self.workload.updates().includes(&call.f, &call.value)
     }
 
-    /// How many compare-and-sets have succeeded since the last fault, if there was one and the workload has them. Mismatches
-    /// show nothing, since a store may have come to report one for every value.
-    pub(super) fn late_swaps(&self) -> Option<usize> {
-        let applies = self.watch.is_some() && self.restart.is_none() && !self.has_own_operations();
-        let healed_ns = self
-            .faults
-            .records()
-            .iter()
-            .filter_map(|record| record.healed_at)
-            .max()?;
-        let late = self
-            .recorder
-            .history()
-            .operations
-            .iter()
-            .rev()
-            .take_while(|one| one.invoked.time >= healed_ns);
-        let swaps = late.filter(|one| one.f == Function::Cas && one.completion.outcome == Outcome::Ok);
-        (applies
-            && [Function::Cas, Function::Write]
-                .iter()
-                .all(|f| self.counter.has_succeeded(f)))
-        .then(|| swaps.count() + usize::from(self.has_late_swap))
-    }
-
     fn has_own_operations(&self) -> bool {
         self.options
             .external
@@ -173,13 +169,7 @@ impl Runner {
 
     /// Whether a request of a series is in the history. Nothing would wait for a replica that has fallen behind again.
     pub(super) fn records_comparison(&self, call: &Call) -> bool {
-        !call.writes()
-            && self.write_check.is_none()
-            && self
-                .options
-                .external
-                .as_ref()
-                .is_some_and(|one| !one.reads_may_lag)
+        !call.writes() && self.write_check.is_none() && !self.reads_may_lag()
     }
 
     /// The undamaged nodes, except those that pass their share of the requests on to another role.
@@ -216,11 +206,12 @@ impl Runner {
         }
     }
 
-    fn begin_comparison(&mut self, series: Vec<Series>, out: &mut Vec<Action>) {
+    fn begin_comparison(&mut self, series: Vec<Series>, checks: VecDeque<Series>, out: &mut Vec<Action>) {
         self.comparison = Some(Comparison {
             began_ns: self.now_ns,
             next_ns: self.now_ns,
             series,
+            checks,
         });
         self.clock.stalled_ns = 0;
         self.compare(out);
@@ -232,7 +223,7 @@ impl Runner {
         let Some(mut comparison) = self.comparison.take() else {
             return;
         };
-        if is_due {
+        if is_due && !comparison.series.is_empty() {
             self.report_degraded(&comparison);
             return self.end_comparison(out);
         }
@@ -244,7 +235,11 @@ impl Runner {
                 .due_ns
                 .is_some_and(|due_ns| due_ns.max(comparison.next_ns) <= self.now_ns);
             // A lock may belong to a connection.
-            let is_free = |client: &&usize| is_ready && (series.first.is_none() || **client == series.client);
+            let is_under_way = series
+                .effects
+                .as_ref()
+                .is_some_and(|check| check.next().is_some());
+            let is_free = |client: &&usize| is_ready && (!is_under_way || **client == series.client);
             let Some(&client) = self.clients.idle.iter().find(is_free) else {
                 return true;
             };
@@ -259,7 +254,17 @@ impl Runner {
             true
         });
         if comparison.series.is_empty() {
-            return self.end_comparison(out);
+            return match comparison.checks.pop_front() {
+                Some(next) => {
+                    let external = self.options.external.as_ref().filter(|_| self.reads_may_lag());
+                    let lag_ns = external.map_or(0, |one| one.convergence_ms.saturating_mul(MS));
+                    (comparison.series, comparison.began_ns) =
+                        (vec![next], self.now_ns.saturating_add(lag_ns));
+                    self.comparison = Some(comparison);
+                    self.compare(out)
+                }
+                None => self.end_comparison(out),
+            };
         }
         self.comparison = Some(comparison);
         for (client, call, node) in sent {
@@ -277,12 +282,12 @@ impl Runner {
         .min(self.options.recovery_limit_ms * MS / 50)
     }
 
-    fn choose_call(&mut self, client: usize, series: &Series) -> Option<Call> {
+    fn choose_call(&mut self, client: usize, series: &mut Series) -> Option<Call> {
         if self.write_check.is_none() {
             return Some(self.baseline.served_reads.get(&series.f)?.1.clone());
         }
-        if series.target == Target::Pair {
-            return self.choose_in_pair(client, series);
+        if series.effects.is_some() {
+            return self.choose_step(client, series);
         }
         if series.f == DELETE_RANGE && !self.has_own_operations() {
             // The workload chooses it too rarely.
@@ -301,18 +306,8 @@ impl Runner {
             let served = self.baseline.served_reads.get(&series.f);
             return Some(served.map_or(failed, |(_, call)| call).clone());
         }
-        // Some clients only watch or consume.
-        let mut generators = [client].into_iter().chain(0..self.clients.active);
-        let call =
-            generators.find_map(|client| self.find_call(client, |call| function_of(call) == series.f))?;
-        let mut call = self.with_writable_key(call);
-        // The workload does not learn the results, so it drifts towards requests that the store may never have served.
-        let f = if series.f == "delete" { "write" } else { &series.f };
-        let known = self.baseline.written_key(f, self.clients.attempts);
-        let known = known.filter(|_| self.is_repeatable(f));
-        if let Some(key) = series.search.as_ref().map(|(key, _)| key.clone()).or(known) {
-            call.key = key;
-        }
+        let mut call = self.generate_like(client, |call| function_of(call) == series.f)?;
+        call = self.with_known_key(call, series.search.as_ref().map(|(key, _)| key.clone()));
         if let (Function::Cas, Value::List(pair)) = (&call.f, &call.value)
             && let [Value::Nil, new] = &pair[..]
         {
@@ -321,22 +316,94 @@ impl Runner {
         Some(call)
     }
 
-    fn choose_in_pair(&mut self, client: usize, series: &Series) -> Option<Call> {
-        let new = self.find_call(client, |call| {
-            call.f == Function::Write || call.f.name() == ACQUIRE
-        })?;
-        let Some(Call { f, key, value }) = series.first.clone() else {
-            return Some(self.with_writable_key(new));
+    /// One of the workload's calls. Some clients only watch or consume.
+    fn generate_like(&mut self, client: usize, is_wanted: impl Fn(&Call) -> bool) -> Option<Call> {
+        let mut generators = [client].into_iter().chain(0..self.clients.active);
+        generators.find_map(|client| self.find_call(client, &is_wanted))
+    }
+
+    /// The workload does not learn the results, so it drifts towards keys that the store may never have served.
+    fn with_known_key(&self, call: Call, chosen: Option<Key>) -> Call {
+        let mut call = self.with_writable_key(call);
+        let f = if call.f == Function::Delete {
+            "write"
+        } else {
+            call.f.name()
         };
-        Some(Call {
-            f: series.f.as_str().into(),
-            key,
-            value: if f == Function::Write {
-                vec![value, new.value].into()
+        let known = self
+            .baseline
+            .written_key(f, self.clients.attempts)
+            .filter(|_| self.is_repeatable(f));
+        call.key = chosen.or(known).unwrap_or(call.key);
+        call
+    }
+
+    /// The next call of a series that reads its effects back. Any node may prepare or read.
+    fn choose_step(&mut self, client: usize, series: &mut Series) -> Option<Call> {
+        let (f, check) = (&*series.f, series.effects.as_mut()?);
+        if check.next().is_none() {
+            let source = source_of(f, self.has_reads())?;
+            let is_source =
+                |call: &Call| call.f.name() == source && (f != "txn" || last_write(&call.value).is_some());
+            let (mut update, spare) = (
+                self.generate_like(client, is_source)?,
+                self.generate_like(client, is_source)?,
+            );
+            // A range needs one of its own keys.
+            if f != DELETE_RANGE {
+                update = self.with_known_key(update, check.key.clone());
+            }
+            check.begin(f, update, spare.value, self.has_reads());
+        }
+        let (step, call) = check.next()?;
+        let detour = Node((series.node.0 - 1 + check.detours % self.options.nodes) % self.options.nodes + 1);
+        series.peer = Some(detour).filter(|_| *step != Step::Call);
+        Some(call.clone())
+    }
+
+    /// Takes the result of such a call. Returns the pause before the next.
+    fn on_step(&self, series: &mut Series, request: &OpenOperation, end: &OperationResult) -> u64 {
+        let Some(check) = &mut series.effects else {
+            return 0;
+        };
+        let (step, key) = (check.next().map(|(step, _)| *step), &request.call.key);
+        // A lease may have ended.
+        let error = end
+            .error
+            .as_deref()
+            .filter(|error| request.call.f.name() != RELEASE || *error != PRECONDITION_FAILED);
+        if let Some(error) = error {
+            if step != Some(Step::Read) {
+                check.abandon();
+            }
+            if step == Some(Step::Call) {
+                // A queue may be full. The earlier series has compared this node with the others.
+                let is_full =
+                    series.f == "enqueue" && series.target == Target::Node && end.outcome == Outcome::Fail;
+                series.count(key, Some(error).filter(|_| !is_full), self.options.nodes);
             } else {
-                value
-            },
-        })
+                check.detours = check.detours.wrapping_add(1);
+                error.clone_into(&mut series.error);
+            }
+            return PAUSE_NS;
+        }
+        if let Some(leader) = series
+            .peer
+            .filter(|_| step == Some(Step::Prepare) && series.f == RELEASE)
+        {
+            series.node = leader;
+        }
+        check.detours = 0;
+        match check.on_success(&end.value) {
+            Progress::Continues => {}
+            Progress::Passed => series.count(key, None, self.options.nodes),
+            Progress::Missed => {
+                // Another replica may have it already.
+                check.detours = check.misses as u16;
+                return LAG_PAUSE_NS;
+            }
+        }
+        0
     }
 
     fn end_comparison(&mut self, out: &mut Vec<Action>) {
@@ -370,14 +437,9 @@ impl Runner {
             let is_refusal = series.needs_one && end.outcome == Outcome::Fail && f != "delete";
             let nodes = self.serving_nodes();
             let has_peers = matches!(series.target, Target::Node | Target::Suspect) && nodes.len() > 1;
+            let mut pause_ns = None;
             match error {
-                _ if series.target == Target::Pair => {
-                    // A lease may have ended.
-                    let is_served = end.outcome == Outcome::Ok || f == RELEASE && error.is_none();
-                    series.count_in_pair(&request.call, is_served, self.options.nodes);
-                    series.error = end.error.as_deref().unwrap_or(&series.error).to_owned();
-                    self.has_late_swap |= series.served > 0;
-                }
+                _ if series.effects.is_some() => pause_ns = Some(self.on_step(series, request, &end)),
                 Some(_) if is_refusal && series.peer.is_none() && !has_peers => {
                     series.count(&request.call.key, None, self.options.nodes);
                 }
@@ -389,7 +451,7 @@ impl Runner {
                 }
                 _ => series.count(&request.call.key, error, self.options.nodes),
             }
-            let due_ns = self.now_ns + if series.is_flawless() { 0 } else { PAUSE_NS };
+            let due_ns = self.now_ns + pause_ns.unwrap_or(if series.is_flawless() { 0 } else { PAUSE_NS });
             series.due_ns = Some(due_ns);
             self.timers.set(due_ns, Timer::Final);
             let enough = match self.restart {
@@ -397,9 +459,17 @@ impl Runner {
                 Some(_) => REQUESTS_IN_RESTART,
                 None => REQUESTS,
             };
-            if series.has_passed(enough) {
+            let is_stale = series.effects.as_ref().is_some_and(|check| check.misses > 0)
+                && request.call.f == Function::Read
+                && !self.reads_may_lag();
+            if is_stale {
+                // Repeating the read would hide that.
+                self.add_gap(GapKind::LastingErrors, describe_miss(series));
+                comparison.series.clear();
+                comparison.checks.clear();
+            } else if series.has_passed(enough) {
                 let series = comparison.series.remove(position);
-                if series.target != Target::Suspect {
+                if series.target != Target::Suspect && series.effects.is_none() {
                     self.note_server_error(&series);
                 }
             }
@@ -465,16 +535,18 @@ impl Runner {
                     .requests
                     .failing_writes
                     .extend(error.map(|error| (series.node, error)));
-            } else if series.target == Target::Pair && series.f == RELEASE {
+            } else if series.effects.as_ref().is_some_and(|check| check.misses > 0) {
+                self.add_gap(GapKind::LastingErrors, describe_miss(series));
+            } else if series.effects.is_some() && (series.needs_one || series.requests == 0) {
                 let message = format!(
-                    "no lock could be acquired and released after the faults: {}",
-                    series.error
+                    "no {} succeeded after the faults on an object that was prepared for it: {}",
+                    series.f, series.error
                 );
                 self.add_gap(GapKind::LastingErrors, message);
             } else if series.target == Target::Suspect && series.is_worse() {
                 let stopped = &mut self.seen.requests.stopped_serving;
                 stopped.insert(series.node, (series.f.clone(), series.error.clone()));
-            } else if series.target != Target::Pair && series.is_worse() {
+            } else if series.is_worse() {
                 self.seen.failures.push(Failure::Degraded {
                     node: (series.target == Target::Node).then_some(series.node),
                     f: series.f.clone(),
@@ -490,4 +562,18 @@ impl Runner {
             }
         }
     }
+}
+
+fn describe_miss(series: &Series) -> String {
+    let what = match &*series.f {
+        f @ (WATCH | POLL) => format!("{f} at {} did not return the write that preceded it", series.node),
+        f => format!(
+            "{} acknowledged a {f}, but a read did not show its effect",
+            series.node
+        ),
+    };
+    format!(
+        "after the final reads, {what}\nhint: if its response was a rejection, let `ok` under [client] reject it. \
+         Otherwise raise --time-limit, so that the history has such operations"
+    )
 }
