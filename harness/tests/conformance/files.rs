@@ -14,7 +14,7 @@ use crate::conformance::state::models::{GUESTS_MODEL, Purchase, SEATS_MODEL, STO
 
 pub const NODES: usize = 3;
 
-/// The line that a hint offers for a violation which rests on an unusual response.
+/// The line that a hint offers for a violation which depends on how responses are read.
 pub const FORMS_ARE_NORMAL: &str = "compare_responses = false";
 
 /// Writes the files into the case's folder, and returns Perjury's command line.

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use perjury_nemesis::{Node, stream};
-use perjury_runner::{Answer, Attempt, Failure, PROBE_KEY, Receipt, exit};
+use perjury_runner::{Answer, Attempt, Failure, FinishedTest, PROBE_KEY, Receipt, exit};
 use perjury_verdict::load::LoadSample;
 use perjury_verdict::requests::Contact;
 use rand::RngExt;
@@ -41,6 +41,12 @@ fn exit_code(error: impl Fn(u64, &Attempt) -> Option<Answer>) -> u8 {
     verdict_of(&Scenario::default().run(error)).exit_code
 }
 
+/// The exit code if the file has `leader`. Without it, a node that gives only server errors may be broken.
+fn exit_code_with_leader(mut finished: FinishedTest) -> u8 {
+    finished.test.reports_leader = true;
+    verdict_of(&finished).exit_code
+}
+
 fn is_probe(attempt: &Attempt) -> bool {
     &*attempt.call.key == PROBE_KEY
 }
@@ -54,8 +60,7 @@ fn a_cluster_whose_leader_keeps_moving_is_valid() {
             let leader = (now_ms.clamp(from_ms, until_ms) - from_ms) / term_ms % 3 + 1;
             (u64::from(attempt.node.0) != leader).then(|| rejection.clone())
         });
-        let verdict = verdict_of(&finished);
-        assert_eq!(verdict.exit_code, exit::VALID, "seed {seed}: {verdict:?}");
+        assert_eq!(exit_code_with_leader(finished), exit::VALID, "seed {seed}");
     }
 }
 
@@ -281,7 +286,8 @@ fn followers_may_serve_only_absent_keys() {
         let has_data = now_ms >= HEALED_MS && !is_probe(attempt);
         (attempt.node != Node(1) && (attempt.call.writes() || has_data)).then(|| unknown("503"))
     });
-    assert_eq!(verdict_of(&finished).exit_code, exit::VALID);
+    assert_eq!(verdict_of(&finished).exit_code, exit::UNKNOWN);
+    assert_eq!(exit_code_with_leader(finished), exit::VALID);
 }
 
 fn a_json_error_is_compared_by_its_message() {
@@ -294,11 +300,11 @@ fn a_json_error_is_compared_by_its_message() {
         ),
         (r#"503 {"error":"not_leader","leader":"X"}"#, "beta", exit::VALID),
     ] {
-        let code = exit_code(|now_ms, attempt| {
+        let finished = Scenario::default().run(|now_ms, attempt| {
             let word = if now_ms < HEALED_MS { "alpha" } else { later };
             (attempt.node != Node(1)).then(|| unknown(&body.replace('X', word)))
         });
-        assert_eq!(code, expected, "{body}");
+        assert_eq!(exit_code_with_leader(finished), expected, "{body}");
     }
 }
 
@@ -324,13 +330,13 @@ fn followers_behind_an_older_driver_may_agree_on_a_new_leader() {
 
 fn final_reads_go_to_each_follower_that_served_reads() {
     let run = |broken_ms| {
-        exit_code(|now_ms, attempt| match attempt.node.0 {
+        exit_code_with_leader(Scenario::default().run(|now_ms, attempt| match attempt.node.0 {
             1 => None,
             2 if !is_probe(attempt) && &*attempt.call.key != "k0" => {
                 (now_ms > broken_ms).then(|| unknown("500 bad checksum"))
             }
             _ => Some(unknown("500 not leader")),
-        })
+        }))
     };
     assert_eq!([run(u64::MAX), run(END_MS)], [exit::VALID, exit::UNKNOWN]);
 }

@@ -142,7 +142,7 @@ fn describe_notes(sandbox: &Sandbox, steps: &str) {
 
 fn redirect_to_login(sandbox: &Sandbox) {
     describe_notes(sandbox, "");
-    sandbox.expect_match(TEST, 2, &["unusual .*302 to /login", "headers.location"]);
+    sandbox.expect_match(TEST, 2, &["(first|second) .*302 to /login", "headers.location"]);
     sandbox.edit("shop.toml", "302", "302 and 'login' not in headers.location");
     sandbox.expect(TEST, 0, &[]);
 }
