@@ -175,8 +175,12 @@ impl<'a> RunContext<'a> {
             monitor: (record.environment != "sim").then(LoadMonitor::start),
             log_watcher: (record.is_external() && !perjury_runtime::is_simulated())
                 .then(|| LogWatcher::start(logs.clone())),
-            limit_watcher: (record.environment != "sim" && !perjury_runtime::is_simulated())
-                .then(|| LimitWatcher::start(logs.clone(), events.clone())),
+            limit_watcher: (record.environment != "sim" && !perjury_runtime::is_simulated()).then(|| {
+                let events = events.clone();
+                LimitWatcher::start(logs.clone(), move || {
+                    events.interrupt();
+                })
+            }),
             logs,
             events,
             check_limit,

@@ -32,6 +32,7 @@ pub mod limits;
 mod load;
 pub mod log_reports;
 mod log_watcher;
+pub mod memory;
 mod notices;
 mod plan;
 mod profile;

@@ -1,4 +1,4 @@
-//! Ends a run whose logs grow too large, or whose control node runs out of file descriptors.
+//! Ends a run whose logs grow too large, or whose control node runs out of memory or file descriptors.
 //!
 //! No log is truncated, because a missing line could hide a violation, or the excuse for a crash.
 
@@ -14,7 +14,7 @@ use nix::sys::resource::{Resource, getrlimit};
 use perjury_results::logs;
 use perjury_runner::{HarnessError, HarnessErrorKind};
 
-use crate::events::Events;
+use crate::memory;
 
 /// How often limits are checked.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -22,6 +22,9 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The size of the largest log, which grows so that a long test can be verbose.
 const MAX_LOG_MIB: u64 = 1 << 10;
 const LOG_MIB_PER_SECOND: u64 = 1;
+
+/// A run may take this much, however little memory was free at its start.
+const MIN_MEMORY_BYTES: u64 = 1 << 30;
 
 /// A step that needs several descriptors closes them again if it fails, so a shortage leaves a few.
 const SPARE_DESCRIPTORS: u64 = 8;
@@ -55,20 +58,39 @@ fn oversized_log(folder: &Path, age: Duration) -> Option<String> {
     ))
 }
 
+fn memory_shortage(limit: u64) -> Option<String> {
+    (memory::resident_bytes()? > limit).then(|| {
+        format!(
+            "the run needs more than its limit of {} MiB of memory. Lower --time-limit, --rate or --value-size, or see whether a \
+             node sends ever more messages or cookies",
+            limit >> 20
+        )
+    })
+}
+
 /// Interrupts a run at the first limit that it reaches.
-pub(crate) struct LimitWatcher {
+#[derive(Debug)]
+pub struct LimitWatcher {
     running: Sender<()>,
     thread: JoinHandle<Option<String>>,
 }
 
 impl LimitWatcher {
-    pub fn start(logs: PathBuf, events: Events) -> Self {
+    /// Watches this process and the logs in a folder.
+    pub fn start(logs: PathBuf, interrupt: impl FnOnce() + Send + 'static) -> Self {
+        let max_bytes = memory::default_limit().map_or(u64::MAX, |limit| limit.max(MIN_MEMORY_BYTES));
+        Self::start_with(logs, max_bytes, interrupt)
+    }
+
+    fn start_with(logs: PathBuf, max_bytes: u64, interrupt: impl FnOnce() + Send + 'static) -> Self {
         let ((running, ended), began) = (mpsc::channel(), Instant::now());
         let thread = std::thread::spawn(move || {
             while ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                let problem = descriptor_shortage().or_else(|| oversized_log(&logs, began.elapsed()));
+                let problem = descriptor_shortage()
+                    .or_else(|| oversized_log(&logs, began.elapsed()))
+                    .or_else(|| memory_shortage(max_bytes));
                 if problem.is_some() {
-                    events.interrupt();
+                    interrupt();
                     return problem;
                 }
             }
@@ -89,14 +111,27 @@ impl LimitWatcher {
 mod tests {
     use super::*;
 
+    fn first_problem(logs: &Path, max_bytes: u64) -> String {
+        let (interrupt, interrupted) = mpsc::channel();
+        let watcher =
+            LimitWatcher::start_with(logs.to_owned(), max_bytes, move || interrupt.send(()).unwrap());
+        interrupted.recv_timeout(Duration::from_secs(60)).unwrap();
+        watcher.finish().unwrap().to_string()
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn too_much_memory_interrupts_the_run() {
+        let folder = tempfile::tempdir().unwrap();
+        assert!(first_problem(folder.path(), 1 << 20).contains("limit of 1 MiB of memory"));
+    }
+
     #[test]
     fn an_oversized_log_interrupts_the_run() {
-        let (folder, events) = (tempfile::tempdir().unwrap(), Events::default());
+        let folder = tempfile::tempdir().unwrap();
         let log = File::create(folder.path().join("n2.log")).unwrap();
         log.set_len(4 << 30).unwrap();
         assert_eq!(oversized_log(folder.path(), Duration::from_secs(3_600)), None);
-        let watcher = LimitWatcher::start(folder.path().to_owned(), events.clone());
-        let error = watcher.thread.join().unwrap().unwrap();
-        assert!(error.contains("log of n2") && events.interrupted_at().is_some());
+        assert!(first_problem(folder.path(), u64::MAX).contains("log of n2"));
     }
 }

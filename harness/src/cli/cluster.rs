@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
+use perjury_engine::limits::LimitWatcher;
 use perjury_external::environment::{ExternalCluster, ExternalConfig};
 use perjury_external::feasible;
 use perjury_runner::{Action, Input, exit};
@@ -127,7 +128,8 @@ fn keep_up(system_file: SystemFile, args: &ClusterArgs, logs: &Path) -> Outcome 
     let mut cluster = ExternalCluster::prepare(config, net).map_err(CommandError::harness)?;
     cluster.bring_up().map_err(CommandError::harness)?;
     let interrupter = cluster.interrupter();
-    let timer = interrupter.clone();
+    let (timer, at_limit) = (interrupter.clone(), interrupter.clone());
+    let limits = LimitWatcher::start(logs.to_owned(), move || at_limit.interrupt());
     super::interrupt::after(args.time_limit, move || timer.interrupt());
     let _armed = InterruptGuard::new(move || interrupter.interrupt())?;
     let mut out = super::stdout::lock();
@@ -164,5 +166,7 @@ fn keep_up(system_file: SystemFile, args: &ClusterArgs, logs: &Path) -> Outcome 
         _ => {}
     };
     cluster.run(&mut step, &mut |_| {});
-    Ok(exit::VALID)
+    limits
+        .finish()
+        .map_or(Ok(exit::VALID), |error| Err(CommandError::harness(error)))
 }

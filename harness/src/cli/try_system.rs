@@ -2,6 +2,7 @@
 
 use clap::Args;
 use perjury_engine::Expectation;
+use perjury_engine::limits::LimitWatcher;
 use perjury_results::plural;
 use perjury_runner::exit;
 
@@ -87,13 +88,17 @@ pub fn try_command(args: &TryArgs) -> Outcome {
         began.elapsed().as_secs_f64()
     ))?;
     let interrupter = cluster.interrupter();
-    let timer = interrupter.clone();
+    let (timer, at_limit) = (interrupter.clone(), interrupter.clone());
+    let limits = LimitWatcher::start(logs.path().to_owned(), move || at_limit.interrupt());
     super::interrupt::after(
         args.time_limit.map(|limit| limit.saturating_sub(began.elapsed())),
         move || timer.interrupt(),
     );
     let armed = InterruptGuard::new(move || interrupter.interrupt())?;
     let tried = Trial::new(&system_file, cluster, nodes, &mut report).run();
+    if let Some(error) = limits.finish() {
+        return Err(CommandError::harness(error));
+    }
     match tried {
         _ if is_interrupted() => return Ok(exit::INTERRUPTED),
         Err(TrialError::Cluster(_)) if args.time_limit.is_some_and(|limit| began.elapsed() >= limit) => {

@@ -14,6 +14,8 @@ use crate::framework::{HARNESS, Running, Sandbox, USAGE};
 tests! {
     []: no_protocol_reads_an_endless_response,
         endless_output_of_a_program_ends_the_run,
+        a_node_cannot_write_faster_than_its_messages_are_routed,
+        try_and_cluster_end_at_an_oversized_log,
         a_log_line_over_the_limit_is_never_valid_and_hides_no_match,
         plans_over_the_limit_are_rejected,
         a_lack_of_descriptors_is_named,
@@ -122,6 +124,26 @@ fn endless_output_of_a_program_ends_the_run(sandbox: &Sandbox) {
         HARNESS,
         &[OVER_LIMIT],
     );
+}
+
+fn a_node_cannot_write_faster_than_its_messages_are_routed(sandbox: &Sandbox) {
+    // Routing blocks as soon as nobody reads the printed messages.
+    let message = r#"{"src": "n0", "dest": "c9", "body": {"type": "note"}}"#;
+    sandbox.write(
+        "flood.sh",
+        format!("yes '{message}' | head -n 100000; touch done; sleep 600"),
+    );
+    let test = "timeout 5 perjury test --maelstrom 'sh flood.sh' -w echo --nodes 1 --set log-net-send=true";
+    sandbox
+        .shell(&format!("{test} 2>&1 | {{ grep -q note; sleep 3; ls done; }}"))
+        .expect(2, &["No such file"]);
+}
+
+fn try_and_cluster_end_at_an_oversized_log(sandbox: &Sandbox) {
+    wrapped_store(sandbox, "truncate -s 2G /proc/self/fd/2");
+    for command in ["try mykv.toml", "cluster mykv.toml -t 60s"] {
+        sandbox.expect(command, HARNESS, &["is larger than its limit"]);
+    }
 }
 
 fn a_log_line_over_the_limit_is_never_valid_and_hides_no_match(sandbox: &Sandbox) {

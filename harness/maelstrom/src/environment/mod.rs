@@ -6,6 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
 use perjury_core::Finding;
@@ -37,6 +38,9 @@ const TOPOLOGY: u64 = 2;
 
 /// The first `msg_id` of client requests.
 const FIRST_CLIENT_MESSAGE: u64 = 3;
+
+/// How many lines of the nodes may wait to be routed. A node that writes faster blocks, as on any pipe.
+const MAX_WAITING_LINES: usize = 256;
 
 const PRINT_LOGS_EVERY: Duration = Duration::from_millis(50);
 
@@ -109,6 +113,8 @@ pub struct MaelstromCluster {
     faults: BTreeMap<u32, ResolvedFault>,
     events: Receiver<LoopEvent>,
     event_sender: Sender<LoopEvent>,
+    /// It has an element for each line in `events`.
+    waiting: (SyncSender<()>, std::sync::mpsc::Receiver<()>),
 }
 
 impl MaelstromCluster {
@@ -145,6 +151,7 @@ impl MaelstromCluster {
             faults: BTreeMap::new(),
             events,
             event_sender: happened,
+            waiting: sync_channel(MAX_WAITING_LINES),
             config,
         };
         for node in cluster.all() {
@@ -165,10 +172,13 @@ impl MaelstromCluster {
     /// Starts a node and sends it `init`.
     fn start_node(&mut self, node: Node) -> Result<(), String> {
         self.ready.remove(&node);
-        let happened = self.event_sender.clone();
+        let (happened, waiting) = (self.event_sender.clone(), self.waiting.0.clone());
         self.nodes.start(node, move |start, said| {
             // Sending fails only if the run is over.
-            let _ = happened.send(LoopEvent::Said { node, start, said });
+            let _ = (
+                waiting.send(()),
+                happened.send(LoopEvent::Said { node, start, said }),
+            );
         })?;
         let names: Vec<Json> = (0..self.config.nodes)
             .map(|number| self.names.at(number).into())
@@ -456,7 +466,11 @@ impl Cluster for MaelstromCluster {
     }
 
     fn receive(&mut self, wait: Duration, inbox: &mut Inbox) -> bool {
-        match self.events.recv_timeout(wait) {
+        let event = self.events.recv_timeout(wait);
+        if matches!(event, Ok(LoopEvent::Said { .. })) {
+            let _ = self.waiting.1.try_recv();
+        }
+        match event {
             Err(_) => return false,
             Ok(LoopEvent::Interrupted) => inbox.push(Input::Interrupt),
             Ok(LoopEvent::Said { node, start, .. }) if !self.nodes.is_current(node, start) => {}

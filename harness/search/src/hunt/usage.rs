@@ -1,22 +1,16 @@
 //! Measures what a hunt's processes use of the machine, and what is left. It needs Linux's `/proc`.
 
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use nix::sys::statvfs::statvfs;
 use nix::unistd::{SysconfVar, sysconf};
+use perjury_engine::memory::free_bytes;
 use perjury_inject::host::processes::list_descendants;
 
 use crate::launcher::cores;
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(1);
-
-/// Where versions 2 and 1 of cgroups are mounted, and their files with a memory limit.
-const MEMORY_LIMITS: [(&str, &str); 2] = [
-    ("/sys/fs/cgroup", "memory.max"),
-    ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
-];
 
 /// How much of a resource the hunt uses, and how much more it could have.
 #[derive(Clone, Copy, Debug, Default)]
@@ -69,7 +63,7 @@ impl Meter {
             .max(0.0);
         let memory = Share {
             used: now.resident_bytes,
-            free: free_memory(now.resident_bytes)?,
+            free: free_bytes(now.resident_bytes as u64)? as f64,
         };
         let disk = free_disk().map(|free| Share {
             used: (self.free_disk_at_start - free).max(0.0),
@@ -114,34 +108,6 @@ fn parse_stat(stat: &str) -> Option<(f64, f64)> {
     Some(((14..=17).map(field).sum::<Option<f64>>()?, field(24)?))
 }
 
-fn free_memory(resident_bytes: f64) -> Option<f64> {
-    let machine = fs::read_to_string("/proc/meminfo").ok()?;
-    let kilobytes: f64 = machine
-        .split_once("MemAvailable:")?
-        .1
-        .split_whitespace()
-        .next()?
-        .parse()
-        .ok()?;
-    let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let limits =
-        limit_files(&cgroups).filter_map(|path| fs::read_to_string(path).ok()?.trim().parse::<f64>().ok());
-    Some(
-        limits
-            .map(|limit| (limit - resident_bytes).max(0.0))
-            .fold(1024.0 * kilobytes, f64::min),
-    )
-}
-
-/// The limits of a process's cgroups and of all above them. In a container, only the top one may exist.
-fn limit_files(cgroups: &str) -> impl Iterator<Item = PathBuf> {
-    let own = cgroups
-        .lines()
-        .filter_map(|line| line.splitn(3, ':').nth(2)?.strip_prefix('/'));
-    let all = own.flat_map(|path| Path::new(path).ancestors());
-    all.flat_map(|cgroup| MEMORY_LIMITS.map(|(mount, file)| Path::new(mount).join(cgroup).join(file)))
-}
-
 fn free_disk() -> Option<f64> {
     let disk = statvfs(&std::env::temp_dir()).ok()?;
     Some(disk.blocks_available() as f64 * disk.fragment_size() as f64)
@@ -158,21 +124,10 @@ mod tests {
     }
 
     #[test]
-    fn the_limits_of_enclosing_cgroups_apply() {
-        let files = Vec::from_iter(limit_files("0::/ci.slice/job:1.scope\n"));
-        for cgroup in ["", "ci.slice/", "ci.slice/job:1.scope/"] {
-            assert!(
-                files.contains(&format!("/sys/fs/cgroup/{cgroup}memory.max").into()),
-                "{files:?}"
-            );
-        }
-    }
-
-    #[test]
     #[cfg(target_os = "linux")]
     fn this_process_has_memory_and_the_machine_has_more() {
         let reading = read_counters().unwrap();
         assert!(reading.resident_bytes > 1e6 && reading.idle_seconds > 0.0);
-        assert!(free_memory(0.0) > Some(1e6) && free_disk() > Some(0.0));
+        assert!(free_bytes(0) > Some(1 << 20) && free_disk() > Some(0.0));
     }
 }

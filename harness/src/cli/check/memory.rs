@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
+use perjury_engine::memory::{default_limit, resident_bytes};
+
 /// How often the system is asked, in milliseconds.
 const EVERY_MS: u64 = 5;
 
@@ -23,7 +25,7 @@ impl MemoryMonitor {
     /// The limit that is given, or half of what is free.
     pub fn new(limit: Option<u64>) -> Self {
         MemoryMonitor {
-            limit: limit.unwrap_or_else(|| free_bytes().map_or(u64::MAX, |free| free / 2)),
+            limit: limit.or_else(default_limit).unwrap_or(u64::MAX),
             began: Instant::now(),
             last_sample: Arc::default(),
             was_spent: Arc::default(),
@@ -68,28 +70,6 @@ impl<R: Read> Read for MemoryLimitedInput<R> {
         }
         self.input.read(buffer)
     }
-}
-
-/// A line of a file of the system, in kilobytes: `MemAvailable:   123 kB`.
-fn read_kilobytes(file: &str, name: &str) -> Option<u64> {
-    let text = std::fs::read_to_string(file).ok()?;
-    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
-    line.split_whitespace().next()?.parse().ok()
-}
-
-fn resident_bytes() -> Option<u64> {
-    Some(read_kilobytes("/proc/self/status", "VmRSS:")? * 1024)
-}
-
-/// What is free on this machine, or in the container that this process runs in.
-fn free_bytes() -> Option<u64> {
-    let number = |file: &str| std::fs::read_to_string(file).ok()?.trim().parse::<u64>().ok();
-    let of_container = || {
-        let most = number("/sys/fs/cgroup/memory.max")?;
-        Some(most.saturating_sub(number("/sys/fs/cgroup/memory.current")?))
-    };
-    let of_machine = read_kilobytes("/proc/meminfo", "MemAvailable:").map(|free| free * 1024);
-    [of_machine, of_container()].into_iter().flatten().min()
 }
 
 /// Reads a size: `500M`, `2G`, `1048576`.
