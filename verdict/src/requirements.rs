@@ -264,6 +264,9 @@ pub(crate) static REQUIREMENTS: [Requirement; 14] = [
     },
 ];
 
+/// A leader may fail a few requests while it steps down.
+const MIN_REDIRECTED_ERRORS: u64 = 10;
+
 pub(crate) fn reason(holds: bool, text: &str) -> Option<String> {
     holds.then(|| text.to_owned())
 }
@@ -276,14 +279,29 @@ pub(crate) fn nodes_of(run: &Observations) -> impl Iterator<Item = Node> {
 }
 
 /// A function that a node never served, although another one did. Only the file can say that a server error is a follower's.
+///
+/// A node to which the others redirected counts as well, if it served another function.
 fn never_served(run: &Observations, node: Node) -> Option<String> {
     let earlier = run.requests.earlier();
-    let own = earlier.filter(|one| one.node == node && one.responder.is_none() && one.f.is_some());
-    let error = own
-        .filter(|one| one.is_server_error() && one.count > 1)
+    let is_own = |one: &&Exchange| one.responder.unwrap_or(one.node) == node;
+    let has_led = earlier
+        .clone()
+        .filter(is_own)
+        .any(|one| one.responder.is_some() && one.is_served());
+    let error = earlier
+        .filter(is_own)
+        .filter(|one| one.is_server_error() && one.f.is_some())
+        .filter(|one| match one.responder {
+            None => one.count > 1,
+            Some(_) => has_led && one.count >= MIN_REDIRECTED_ERRORS,
+        })
         .find(|error| {
             let is_served = |one: &Exchange| one.is_same_request(error) && one.is_served();
-            let mut at_node = run.requests.exchanges.iter().filter(|one| one.node == node);
+            let mut at_node = run
+                .requests
+                .exchanges
+                .iter()
+                .filter(|one| is_own(one) || one.node == node && error.responder.is_none());
             !at_node.any(is_served) && run.requests.earlier_successes().any(is_served)
         })?;
     Some(format!(

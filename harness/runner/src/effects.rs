@@ -9,8 +9,10 @@ use perjury_workloads::kafka::{POLL, SEND, WATCH};
 use perjury_workloads::lock::{ACQUIRE, RELEASE};
 use perjury_workloads::scan::{DELETE_RANGE, Group, WHOLE};
 
-/// How often a read that lacks the effect is repeated before a new attempt. A replica may lag.
-const MAX_REREADS: u32 = 10;
+/// After this many reads without the effect, a new attempt begins. Each lasts longer, since a replica may lag.
+const MISSES_BEFORE_ATTEMPT: [u32; 4] = [10, 50, 250, 1_250];
+
+const MAX_SETTLING: u64 = 20;
 
 /// The part that a call has in an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,6 +56,9 @@ pub(crate) struct EffectCheck {
     pub detours: u16,
     /// How many reads in a row have lacked the effect.
     pub misses: u32,
+    /// How many pauses follow the preparation. A store may reject a call only because its object has just changed.
+    pub settling: u64,
+    was_rejected: bool,
 }
 
 /// The function of the workload's call that an attempt at `f` begins with. Some need `read` to show anything.
@@ -162,11 +167,18 @@ impl EffectCheck {
         self.calls.clear();
     }
 
+    /// Notes that the operation under test has failed.
+    pub fn on_rejection(&mut self) {
+        let is_repeated = std::mem::replace(&mut self.was_rejected, true);
+        self.settling = MAX_SETTLING.min(self.settling + u64::from(is_repeated));
+    }
+
     /// Takes the result of the next call, which has succeeded.
     pub fn on_success(&mut self, result: &Value) -> Progress {
         let Some((step, call)) = self.calls.pop() else {
             return Progress::Continues;
         };
+        self.was_rejected &= step != Step::Call;
         if let Some((_, next)) = self.calls.last_mut() {
             match (step, &call.f) {
                 (Step::Prepare, Function::Read) => self.expected = Expected::Changed(result.clone()),
@@ -186,7 +198,7 @@ impl EffectCheck {
             Expected::Changed(before) => result != before,
         };
         self.misses = if is_shown { 0 } else { self.misses + 1 };
-        if !self.misses.is_multiple_of(MAX_REREADS) {
+        if !is_shown && !MISSES_BEFORE_ATTEMPT.contains(&self.misses) {
             self.calls.push((step, call));
         }
         if is_shown {

@@ -25,6 +25,8 @@ pub(super) struct Login {
     pub kept: Json,
     /// When it last tried to log in, with the response if the service rejected that.
     pub last_try: Option<(Instant, Option<Response>)>,
+    /// How long that try took.
+    pub took: Duration,
     /// The number of restarts before that try.
     pub restarts: u32,
     /// The number of tries.
@@ -36,11 +38,16 @@ impl Login {
         self.last_try.as_ref().is_none_or(|(at, _)| at.elapsed() >= PAUSE)
     }
 
-    fn copy_from(&mut self, other: &Self) {
+    pub fn swap_session(&mut self, other: &mut Self) {
+        self.jar.swap(&other.jar);
+        std::mem::swap(&mut self.kept, &mut other.kept);
+    }
+
+    pub fn copy_from(&mut self, other: &Self) {
         self.jar.copy_from(&other.jar);
         self.kept.clone_from(&other.kept);
         self.last_try.clone_from(&other.last_try);
-        (self.restarts, self.tries) = (other.restarts, other.tries);
+        (self.took, self.restarts, self.tries) = (other.took, other.restarts, other.tries);
     }
 }
 

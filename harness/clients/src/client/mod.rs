@@ -24,6 +24,7 @@ use super::meaning::{
 };
 use super::message::{Details, Mistake, NO_LEADER, PRECONDITION, RawExchange, Request, Response};
 use super::preview::sends_bare_value;
+use crate::protocol::http::has_next_page;
 use crate::protocol::secrets::{Secrets, Source};
 use crate::protocol::text::recognize;
 use crate::protocol::{
@@ -538,7 +539,8 @@ impl TemplateClient<'_> {
         let is_empty = match &decision.outcome {
             Outcome::Failed(why) => why == PRECONDITION && is_absent,
             Outcome::Ok(result) => {
-                role == Role::Last && (is_absent || self.only_reads(request) && is_nothing(result))
+                let is_initial = || is_nothing(result) || normalize(result.clone()) == 0;
+                role == Role::Last && (is_absent || self.only_reads(request) && is_initial())
             }
             _ => false,
         };
@@ -598,8 +600,6 @@ fn ambiguity_of(
         .flat_map(|step| &step.headers)
         .filter(|(_, text)| text.template.uses(REQUEST_ID));
     let ids = Vec::from_iter(ids.map(|(name, text)| (name.to_lowercase(), text.template.source())));
-    // RFC 8288, section 3.3. A consumer continues at its own offset.
-    let is_next = |link: &String| link.replace(['"', ' '], "").to_lowercase().contains(";rel=next");
     if ids.len() > BTreeSet::from_iter(&ids).len() {
         Some(Ambiguity::SharedRequestId)
     } else if is_empty
@@ -608,8 +608,8 @@ fn ambiguity_of(
     {
         Some(Ambiguity::LaterStep)
     } else {
-        let is_page =
-            !matches!(f, "poll" | "dequeue" | WATCH) && reply.headers.get("link").is_some_and(is_next);
+        // A consumer continues at its own offset.
+        let is_page = !matches!(f, "poll" | "dequeue" | WATCH) && has_next_page(&reply.headers);
         is_page.then_some(Ambiguity::NextPage)
     }
 }

@@ -136,27 +136,42 @@ impl Session {
             forms: &forms,
             ..client
         };
+        // `None` if the response shows neither.
         let finds_known = |session: &Self, connection: &mut dyn Connection| {
-            let witness = known
-                .as_ref()
-                .map(|read| session.send(client, read, connection, deadline));
-            witness
-                .is_some_and(|witness| witness.ok && witness.details.is_none_or(|details| !details.is_empty))
+            let witness = session.send(client, known.as_ref()?, connection, deadline);
+            match witness
+                .details
+                .is_some_and(|details| details.is_empty || details.is_denied)
+            {
+                true => Some(false),
+                false => witness.ok.then_some(true),
+            }
         };
-        if finds_known(self, connection) {
+        if finds_known(self, connection) == Some(true) {
             return;
         }
         let details = response.details.get_or_insert_default();
         details.ambiguity = Some(Ambiguity::EndedLogin);
         let is_due = self.login.may_renew() || request.delivery.restarts > self.login.restarts;
-        if is_due && known.is_some() {
+        // A response that comes too late is lost with its evidence.
+        let has_time = Instant::now() + 2 * self.login.took < deadline;
+        if is_due && known.is_some() && has_time {
+            let mut old = Login::default();
+            old.copy_from(&self.login);
             self.login.jar.end_session();
-            if self.log_in(client, request, connection).ok && finds_known(self, connection) {
-                details.ambiguity = None;
+            if !self.log_in(client, request, connection).ok || finds_known(self, connection) != Some(true) {
+                return;
+            }
+            // The data may have come back during the login. An ended session does not.
+            self.login.swap_session(&mut old);
+            let old_finds_known = finds_known(self, connection);
+            self.login.swap_session(&mut old);
+            details.ambiguity.take_if(|_| old_finds_known.is_some());
+            if old_finds_known == Some(false) {
                 (response.ok, response.responded) = (false, Some(true));
                 response.fail = Some("found nothing, in a session that had ended".to_owned());
             }
-        } else if request.delivery.restarts > self.login.restarts {
+        } else if is_due && known.is_some() || request.delivery.restarts > self.login.restarts {
             self.login.jar.end_session();
         }
     }
@@ -225,7 +240,8 @@ impl Session {
         };
         let number = minijinja::Value::from_pairs([(PROCESS, owner_of(operation) % CLIENTS + 1)]);
         let context = context! { ..client.context.clone(), ..number };
-        let deadline = Instant::now() + LOGIN_LIMIT.max(Duration::from_millis(operation.timeout_ms));
+        let start = Instant::now();
+        let deadline = start + LOGIN_LIMIT.max(Duration::from_millis(operation.timeout_ms));
         let client = TemplateClient {
             context: &context,
             ..client
@@ -237,6 +253,7 @@ impl Session {
             deadline,
             &mut log,
         );
+        self.login.took = start.elapsed();
         if let Outcome::Ok(kept) = &outcome {
             self.login.jar.begin_session();
             self.login.kept = kept.as_object().cloned().unwrap_or_default().into();

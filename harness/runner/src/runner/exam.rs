@@ -38,7 +38,7 @@ const SLOW_NS: u64 = 1_000 * MS;
 /// The least pause within a series that had a failure.
 const PAUSE_NS: u64 = 25 * MS;
 
-/// The pause before a read that has not shown an effect is repeated.
+/// The pause before a read that has not shown an effect is repeated, and the unit of the pause after a preparation.
 const LAG_PAUSE_NS: u64 = 100 * MS;
 
 /// The series that have not ended.
@@ -224,8 +224,11 @@ impl Runner {
             return;
         };
         if is_due && !comparison.series.is_empty() {
-            self.report_degraded(&comparison);
-            return self.end_comparison(out);
+            if self.report_degraded(&comparison) {
+                return self.end_comparison(out);
+            }
+            comparison.series.clear();
+            self.end_all("unanswered", out);
         }
         // The one that has waited longest goes first, since there may be fewer clients than series.
         comparison.series.sort_by_cached_key(|series| series.due_ns);
@@ -377,6 +380,7 @@ impl Runner {
                 check.abandon();
             }
             if step == Some(Step::Call) {
+                check.on_rejection();
                 // A queue may be full. The earlier series has compared this node with the others.
                 let is_full =
                     series.f == "enqueue" && series.target == Target::Node && end.outcome == Outcome::Fail;
@@ -395,6 +399,7 @@ impl Runner {
         }
         check.detours = 0;
         match check.on_success(&end.value) {
+            Progress::Continues if step == Some(Step::Prepare) => return LAG_PAUSE_NS * check.settling,
             Progress::Continues => {}
             Progress::Passed => series.count(key, None, self.options.nodes),
             Progress::Missed => {
@@ -527,7 +532,9 @@ impl Runner {
         }
     }
 
-    fn report_degraded(&mut self, comparison: &Comparison) {
+    /// Reports the series that have not passed in time. Returns whether that makes further checks pointless.
+    fn report_degraded(&mut self, comparison: &Comparison) -> bool {
+        let before = (self.seen.failures.len(), self.gaps.len());
         for series in &comparison.series {
             if series.target == Target::Follower {
                 let error = self.last_server_error(series).map(|one| one.error.clone());
@@ -561,6 +568,7 @@ impl Runner {
                 });
             }
         }
+        before != (self.seen.failures.len(), self.gaps.len())
     }
 }
 

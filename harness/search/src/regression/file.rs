@@ -1,7 +1,9 @@
 //! The format of a regression file. It is JSON, and `--plan` accepts it too.
 
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::path::Path;
+use std::time::Duration;
 
 use perjury_clients::protocol::secrets::REDACTED;
 use perjury_engine::{Error, Events, Result, Target, TestSpec};
@@ -11,6 +13,7 @@ use perjury_verdict::regression::{ALLOWABLE_GAPS, Rate, RequiredCoverage};
 use perjury_workloads::table::Step;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use tempfile::{NamedTempFile, TempPath};
 
 use super::paths;
 use crate::files::{focus_json, plan_json, program_json};
@@ -112,6 +115,17 @@ impl RegressionFile {
             program: Vec::new(),
             crash_focus: None,
         })
+    }
+
+    /// A temporary file with its plan, in which every step comes later.
+    pub fn delayed_plan(&self, delay: Duration) -> Result<TempPath> {
+        let mut plan = self.plan.clone();
+        for step in &mut plan.steps {
+            step.at_ms += delay.as_millis() as u64;
+        }
+        let mut file = NamedTempFile::new()?;
+        file.write_all(plan_json(&plan, &self.program, self.crash_focus.as_ref())?.as_bytes())?;
+        Ok(file.into_temp_path())
     }
 
     /// Makes it a test of crash states.

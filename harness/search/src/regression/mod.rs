@@ -223,11 +223,17 @@ impl Regression {
         let (began, mut time_limit) = (Instant::now(), self.spec.time_limit);
         while result.passed < self.required {
             let seed = first_seed.wrapping_add(result.runs.into());
+            // The faults stay at the end, so that they meet as much data as in the failing runs.
+            let delay = time_limit.unwrap_or_default() - self.spec.time_limit.unwrap_or_default();
+            let plan = (!delay.is_zero())
+                .then(|| self.file.delayed_plan(delay))
+                .transpose()?;
             let scratch = ScratchRun::launch(
                 launcher,
                 &TestSpec {
                     seed,
                     time_limit,
+                    plan: Some(plan.as_deref().unwrap_or(&self.path).to_owned()),
                     ..self.spec.clone()
                 },
                 store,
@@ -248,12 +254,12 @@ impl Regression {
             let (faults, coverage) = (effective_faults(&evidence), &self.file.coverage);
             let (operations, is_tried) = (count_operations(verdict), has_tried_during_faults(&evidence));
             let outcome = coverage.count(verdict, faults, is_tried);
-            if operations < coverage.operations {
-                let factor = EXTENSION_MARGIN * coverage.operations as f64 / operations.max(1) as f64;
+            let factor = EXTENSION_MARGIN * coverage.operations as f64 / operations.max(1) as f64;
+            if operations < coverage.operations || factor < 0.5 {
                 let longest = self.spec.time_limit.map(|limit| limit * MAX_EXTENSION);
-                let longer =
+                let scaled =
                     |limit: Duration| Duration::from_millis((limit.as_millis() as f64 * factor) as u64);
-                time_limit = time_limit.map(longer).min(longest);
+                time_limit = time_limit.map(scaled).clamp(self.spec.time_limit, longest);
             }
             for (what, count) in verdict.allowed_failures() {
                 *result.allowed.entry(what).or_default() += count;

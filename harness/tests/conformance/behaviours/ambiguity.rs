@@ -2,13 +2,15 @@
 
 use serde_json::{Value, json};
 
-use super::support::{argument, count, one_node, sleep};
+use super::support::{argument, count, now_ms, one_node, sleep};
 use crate::conformance::scripted::Scripted;
 
 tests! {
     []: a_later_step_may_miss_a_replaced_version,
         steps_may_share_an_idempotency_key,
-        a_missing_key_counts_if_the_session_still_works;
+        a_missing_key_counts_if_the_session_still_works,
+        a_new_login_does_not_hide_a_short_loss,
+        a_guest_may_see_a_count_of_zero;
 }
 
 fn a_later_step_may_miss_a_replaced_version() {
@@ -60,4 +62,49 @@ fn a_missing_key_counts_if_the_session_still_works() {
     });
     let store = one_node(store).with_lines("login = 'POST /login'");
     store.options("-t 8s --rate 100 --fresh-keys off").gets(1, &[]);
+}
+
+fn a_new_login_does_not_hide_a_short_loss() {
+    // The slower login outlasts a request's timeout.
+    for (login_ms, exit, gaps) in [(300, 1, &[][..]), (1_200, 2, &["unusual-responses"])] {
+        let store = Scripted::new(move |call| {
+            sleep(if call.f == "login" { login_ms } else { 0 });
+            let reads = if call.f == "read" {
+                count(call.node, "reads")
+            } else {
+                0
+            };
+            match reads {
+                150..152 => Some((200, Value::Null)),
+                _ => call.execute(),
+            }
+        });
+        let store = one_node(store).with_lines("login = 'POST /login'");
+        store
+            .options("-t 6s --rate 100 --fresh-keys off")
+            .gets(exit, gaps);
+    }
+}
+
+fn a_guest_may_see_a_count_of_zero() {
+    // The token has the time of its login, which lasts two seconds.
+    let store = Scripted::new(|call| {
+        let token = call.message.authorization.strip_prefix("since-");
+        let is_valid = token
+            .and_then(|ms| ms.parse().ok())
+            .is_some_and(|ms: u64| now_ms(call) < ms + 2_000);
+        match call.f {
+            "login" => Some((200, format!("since-{:08}", now_ms(call)).into())),
+            _ if is_valid => call.execute(),
+            "read" => Some((200, 0.into())),
+            _ => Some((401, Value::Null)),
+        }
+    });
+    let lines = "login = { request = 'POST /login', keep.token = 'json' }
+        headers.Authorization = '{{ token }}'
+        increment = 'POST /increment/{{ key }}/{{ value }}'";
+    let store = one_node(store).with_lines(lines);
+    store
+        .options("-t 5s --rate 100 -w counter --fresh-keys off")
+        .gets(0, &[]);
 }

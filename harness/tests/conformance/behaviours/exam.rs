@@ -2,12 +2,15 @@
 
 use serde_json::{Value, json};
 
-use super::support::{count, one_node, sleep};
+use super::support::{argument, count, now_ms, one_node, sleep};
 use crate::conformance::scripted::{Call, Response, Scripted};
 
 tests! {
     []: the_last_updates_are_read_back,
         most_deletes_have_to_succeed,
+        a_delete_may_conflict_with_a_recent_write,
+        a_series_that_does_not_end_leaves_time_for_the_others,
+        a_log_may_lag,
         a_resend_after_the_test_must_change_nothing;
 }
 
@@ -54,6 +57,56 @@ fn most_deletes_have_to_succeed() {
         fails(call).then(|| Some((500, "corrupt index".into())))
     })
     .gets(2, &["partly-recovered"]);
+}
+
+fn a_delete_may_conflict_with_a_recent_write() {
+    let store = Scripted::new(|call| {
+        let (name, now) = (format!("written {}", call.key), now_ms(call));
+        let written = call.node.data().get(&name).and_then(Value::as_u64);
+        match call.f {
+            "write" => drop(call.node.data().insert(name, now.into())),
+            "delete" if written.is_some_and(|ms| now < ms + 80) => return Some((421, Value::Null)),
+            _ => {}
+        }
+        call.execute()
+    });
+    let store = one_node(store).with_lines(OPERATIONS);
+    store
+        .options("-t 5s --rate 40 -w delete --recovery-limit 20s")
+        .gets(0, &[]);
+}
+
+fn a_series_that_does_not_end_leaves_time_for_the_others() {
+    // With this share of failures, the series of writes neither passes nor fails.
+    late("delete", |call| match call.f {
+        "write" if count(call.node, "writes").is_multiple_of(4) => Some(Some((421, Value::Null))),
+        "delete" => Some(Some((200, true.into()))),
+        _ => None,
+    })
+    .gets(2, &["lasting-errors"]);
+}
+
+fn a_log_may_lag() {
+    let store = Scripted::new(|call| {
+        let (mut data, now) = (call.node.data(), now_ms(call));
+        let log = data
+            .entry(call.key.to_owned())
+            .or_insert(json!([]))
+            .as_array_mut()?;
+        if call.f == "send" {
+            log.push(json!([log.len(), argument(call), now]));
+            return Some((200, (log.len() - 1).into()));
+        }
+        let rest = log.iter().skip(argument(call).as_u64()? as usize);
+        let visible = rest.filter(|entry| entry[2].as_u64().is_some_and(|ms| ms + 1_500 < now));
+        Some((200, visible.map(|entry| json!([entry[0], entry[1]])).collect()))
+    });
+    let client = "send = ['POST /send/{{ key }}/{{ value }}', 'json']
+        poll = ['GET /poll/{{ key }}/{{ offset }}', 'json']";
+    let store = one_node(store).with_client(client);
+    store
+        .options("-t 5s --rate 50 -w kafka --recovery-limit 20s")
+        .gets(0, &[]);
 }
 
 fn a_resend_after_the_test_must_change_nothing() {

@@ -7,13 +7,13 @@ mod redirect;
 mod s3;
 
 use std::cell::{Cell, OnceCell};
-use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use reqwest::header::{
-    CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HeaderMap, HeaderName, HeaderValue, SET_COOKIE, TRANSFER_ENCODING,
+    CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HeaderMap, HeaderName, HeaderValue, LINK, SET_COOKIE,
+    TRANSFER_ENCODING,
 };
 use reqwest::{Certificate, Client, ClientBuilder, Method, Url, retry};
 use tokio::runtime::{Builder, Runtime};
@@ -379,17 +379,33 @@ async fn read_stream(mut response: reqwest::Response, end: StreamEnd<'_>) -> Res
     Ok(String::from_utf8_lossy(&body).into_owned())
 }
 
+/// Whether a response links to a next page (RFC 8288, section 3.3).
+pub(crate) fn has_next_page(headers: &Headers) -> bool {
+    let parameters = headers
+        .get("link")
+        .into_iter()
+        .flat_map(|links| links.split([';', ',']));
+    parameters
+        .filter_map(|parameter| parameter.split_once('='))
+        .filter(|(name, _)| name.trim().eq_ignore_ascii_case("rel"))
+        .flat_map(|(_, relations)| relations.split(['"', ' ', '\t']))
+        .any(|relation| relation.eq_ignore_ascii_case("next"))
+}
+
 async fn read_response(response: reqwest::Response, end: Option<StreamEnd<'_>>) -> Exchange {
     let status = response.status();
     let chunked = response.headers().get_all(TRANSFER_ENCODING).iter().next_back();
     let chunked = chunked.is_some_and(|coding| coding.as_bytes().to_ascii_lowercase().ends_with(b"chunked"));
     // RFC 9112, section 6.3: any other body lasts until the connection closes.
     let framed = chunked || response.content_length().is_some();
-    let headers = response.headers().iter().map(|(name, value)| {
-        let value = String::from_utf8_lossy(value.as_bytes()).into_owned();
-        (name.as_str().to_owned(), value)
-    });
-    let headers: BTreeMap<String, String> = headers.collect();
+    let mut headers = Headers::new();
+    for (name, value) in response.headers() {
+        let mut value = String::from_utf8_lossy(value.as_bytes()).into_owned();
+        if let Some(earlier) = headers.get("link").filter(|_| name == LINK) {
+            value = format!("{earlier}, {value}");
+        }
+        headers.insert(name.as_str().to_owned(), value);
+    }
     let body = match end {
         Some(end) => read_stream(response, end).await,
         None => read_body(response).await,
@@ -534,6 +550,29 @@ mod tests {
             "{exchange:?}"
         );
         drop(server.join());
+    }
+
+    #[test]
+    fn a_link_to_the_next_page_is_found_in_any_form() {
+        for (answer, expected) in [
+            (
+                "HTTP/1.1 204 -\r\nLink: </2>; rel=next\r\nLink: </9>; rel=last\r\n\r\n",
+                true,
+            ),
+            (
+                "HTTP/1.1 204 -\r\nLink: </1>;rel=prev, </2>; REL = \"last Next\"\r\n\r\n",
+                true,
+            ),
+            (
+                "HTTP/1.1 204 -\r\nLink: </next>; rel=\"next-archive\"\r\n\r\n",
+                false,
+            ),
+        ] {
+            let (Exchange::Answered(reply), _) = send_to_mock("GET /1", vec![answer]) else {
+                panic!("no response")
+            };
+            assert_eq!(has_next_page(&reply.headers), expected, "{answer}");
+        }
     }
 
     #[test]
