@@ -66,7 +66,7 @@ fn a_missing_key_counts_if_the_session_still_works() {
 
 fn a_new_login_does_not_hide_a_short_loss() {
     // The slower login outlasts a request's timeout.
-    for (login_ms, exit, gaps) in [(300, 1, &[][..]), (1_200, 2, &["unusual-responses"])] {
+    for (login_ms, exit, gaps) in [(300, 1, &[][..]), (2_000, 2, &["unusual-responses"])] {
         let store = Scripted::new(move |call| {
             sleep(if call.f == "login" { login_ms } else { 0 });
             let reads = if call.f == "read" {
