@@ -462,3 +462,22 @@ fn the_suggestion_hides_no_other_unusual_form() {
     }
     assert_suggests(&steps, r#"ok = "json.state != 'busy'""#);
 }
+
+#[test]
+fn a_hint_does_not_reject_overwrites_that_share_a_flag_with_the_rejection() {
+    let write = |fine, created| json!({"fine": fine, "created": created});
+    let new_keys = (0..40).map(|n| ("write", json!(OTHER_KEYS + 2 * n), write(true, true)));
+    let lost = [
+        ("write", json!(99), write(false, false)),
+        ("read", json!(30), found()),
+    ];
+    let steps = [
+        rounds(|value| write(true, value == 1)),
+        new_keys.collect(),
+        lost.into(),
+    ]
+    .concat();
+    let hints = verdict(&steps, false).coverage.missing.join("\n");
+    assert!(hints.contains("json.fine|default(true) == true"), "{hints}");
+    assert!(!hints.contains("json.created|default(true)"), "{hints}");
+}
