@@ -37,6 +37,7 @@ fn verdict_is_the_same_in_every_generated_format(sandbox: &Sandbox) {
             let line = format!("{generate} --model {model} --format {format} {plant}");
             sandbox.expect(&line, 0, &[]);
             sandbox.expect(&format!("check h --model {checked}"), exit, &[]);
+            std::fs::remove_file(sandbox.path("h")).expect("the history");
         }
     }
     // With an initial value, a nil read is ambiguous unless the user specifies its meaning.

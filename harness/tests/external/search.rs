@@ -50,7 +50,8 @@ fn a_hunt_keeps_one_run_of_a_kind_which_shrinks(sandbox: &Sandbox) {
     let summary = ["linearizability: lost write: 2 runs", "rerun: ", "shrink: "];
     let found = hunt(sandbox, "--nemesis pause --runs 2").expect(1, &summary);
     // The second run is kept only if it has a further anomaly.
-    let kept = found.output.matches("saved in").count();
+    let folders = found.output.lines().filter(|line| line.contains("saved in"));
+    let kept = std::collections::BTreeSet::from_iter(folders).len();
     assert_eq!(stored_runs(sandbox), kept);
 
     // Remove the spec, to imitate a run stored by an earlier version.

@@ -325,7 +325,7 @@ mod tests {
     fn mistakes_are_named() {
         let text = generated(1).0.to_text().unwrap();
         for (old, new, message) in [
-            ("regression\": 1", "regression\": 3", "format 3"),
+            ("regression\": 3", "regression\": 4", "format 4"),
             ("perjury_regression", "x", "not a regression file"),
             ("\"keys\"", "\"kyes\"", "unknown option \"kyes\""),
             ("\"keys\"", "\"seed\"", "unknown option \"seed\""),
