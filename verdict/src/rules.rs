@@ -257,7 +257,7 @@ static EXCUSES: [Excuse; 30] = [
     Excuse {
         kind: ExcuseKind::OldMessages,
         covers: &[Anomaly],
-        when: "A queue began with a message that this run had not sent, and then delivered some that it had.",
+        when: "A queue began with a message that this run had not sent, and then delivered some that it had. Or a watch began with such a value. Or a read did, and the nodes write to an old file outside their data. Or every read of `bank` had the same wrong total.",
         effect: Effect::Gap(GapKind::OldData),
         applies: |it| it.doubt(DoubtKind::OldMessages),
     },

@@ -6,7 +6,9 @@ use std::fmt;
 use crate::conformance::breakage::{Breakage, Outage};
 use crate::conformance::dialect::{self, Dialect};
 use crate::conformance::files::NODES;
-use crate::conformance::habit::{BROKEN_TOOLS, CLUSTER_HABITS, FOLLOWER_HABITS, HABITS, Habit, LAG_HABITS};
+use crate::conformance::habit::{
+    BROKEN_TOOLS, CLUSTER_HABITS, FOLLOWER_HABITS, HABITS, Habit, LAG_HABITS, WEB_HABITS,
+};
 use crate::conformance::known::{self, Known};
 use crate::conformance::load::{self, Load};
 use crate::conformance::random::{Random, Stream};
@@ -436,6 +438,12 @@ impl Case {
         }
         case.is_bug_local = random.percent(20) && !case.has_leader() && !case.has(Habit::StorageRole);
         case.outage = Outage::generate(&case);
+        let mut random = Random::new(seed, Stream::Web);
+        for &(habit, percent) in WEB_HABITS {
+            if random.percent(percent) && case.allows(habit) {
+                case.habits.insert(habit);
+            }
+        }
         if may_be_reserved {
             load::with_bug_of_option(case)
         } else {
@@ -532,6 +540,12 @@ impl Case {
             DenialIs400 if self.has(MissingIs400) => false,
             PublicReads | SessionsInMemory | DenialIs400 | RenewsLogin => self.has(Login),
             TokensExpire => self.has(Login) && !self.has(SessionsInMemory),
+            ClientsLogIn => self.has(Login) && !self.has(RenewsLogin),
+            GuestsSeeNothing => {
+                self.has(ClientsLogIn) && reads_keys && !self.has(PublicReads) && !is(&[Rows])
+            }
+            Quota => is_http && is_legal,
+            Pages => is_http && is_legal && is(&[Append, Set]),
             DefaultKeys => is(&[Register, Cas]) && !self.lags() && self.ending != Ending::Hunt,
             FixedKeys | LimitedRoom => self.has(DefaultKeys) && is_legal && !self.has(FixedKeys),
             ErrorBodies | ErrorsAfterEffect | CutOffResponses | UnframedResponses | SlowStart
@@ -635,7 +649,7 @@ impl Case {
         self.ending == Ending::Hunt
             // A known anomaly may keep the checker from reaching the rest of its key.
             || self.known() == Some(Known::StaleRead)
-            || self.has_any(&[Habit::UndeclaredRejections, Habit::CheckerCrashes])
+            || self.has_any(&[Habit::UndeclaredRejections, Habit::CheckerCrashes, Habit::GuestsSeeNothing])
             || (self.has(Habit::BareMessages) && self.has(Habit::OffsetGaps))
     }
 
@@ -649,7 +663,7 @@ impl Case {
             || matches!(self.ending, Ending::Interrupt { .. })
             || self.outage.is_some()
             || (self.uses_driver && !self.dialect.has_responded_field && has_unfamiliar_errors)
-            || self.has(Habit::BlockingDequeues)
+            || self.has_any(&[Habit::BlockingDequeues, Habit::Quota, Habit::Pages])
             || (self.has_any(&[Habit::SessionsInMemory, Habit::TokensExpire]) && !self.has(Habit::RenewsLogin))
             || matches!(self.fault, HalfDone | UndoFails)
             || self.has_any(BROKEN_TOOLS)

@@ -249,7 +249,9 @@ fn client_table(case: &Case, driver: &str) -> String {
         };
         table += &format!("create = {{ request = 'POST /create/{{{{ key }}}}', keep.id = '{id}' }}\n");
     }
-    if case.has(Habit::Login) {
+    if case.has(Habit::ClientsLogIn) {
+        table += "login = { request = 'POST /login', keep.token = 'json.token' }\nheaders.Authorization = '{{ token }}'\n";
+    } else if case.has(Habit::Login) {
         table +=
             "setup = 'POST /login'\nfrom_setup.token = 'json.token'\nheaders.Authorization = '{{ token }}'\n";
     }

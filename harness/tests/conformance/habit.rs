@@ -95,6 +95,14 @@ pub enum Habit {
     DenialIs400,
     /// The file has `renew_login`.
     RenewsLogin,
+    /// Each client gets its token with `login`.
+    ClientsLogIn,
+    /// A read without a valid token finds nothing.
+    GuestsSeeNothing,
+    /// Every request gets 429 after a while.
+    Quota,
+    /// A list has its first few elements, and a link to the next page.
+    Pages,
     /// There is no `--keys`, so registers get fresh keys.
     DefaultKeys,
     /// Only the workload's own keys can be written, and the file does not say so.
@@ -195,6 +203,14 @@ pub const HABITS: &[(Habit, u64)] = &[
     (Habit::DeleteOfNothingIs404, 35),
     (Habit::NonAtomicScans, 30),
     (Habit::OverlappingFaults, 50),
+];
+
+/// The same for the habits of web services, which have their own random stream.
+pub const WEB_HABITS: &[(Habit, u64)] = &[
+    (Habit::ClientsLogIn, 75),
+    (Habit::GuestsSeeNothing, 70),
+    (Habit::Quota, 6),
+    (Habit::Pages, 20),
 ];
 
 /// These need several nodes.

@@ -31,6 +31,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A habit that returns errors does so for one response in this many.
 const ERROR_PERIOD: u64 = 20;
 
+const QUOTA_TIME: Duration = Duration::from_secs(2);
+const PAGE_LENGTH: usize = 4;
+
 const LARGE_REQUEST_BYTES: usize = 1024;
 
 /// A shared file with a byte for each restart.
@@ -217,18 +220,30 @@ impl Node {
             "health" | "enter" | "leave" | "fail" | "crash" | "state" | "integrity" | "leader" | "login"
         );
         *operations += u64::from(is_operation && !request.is_probe());
-        let (status, body) = match is_operation {
-            true if !self.sessions().allow(&request, &authorization) => error(
-                if self.case.has(Habit::DenialIs400) {
-                    400
-                } else {
-                    401
-                },
-                "unknown session",
-            ),
+        let (has, is_guest) = (
+            |habit| self.case.has(habit),
+            !self.sessions().allow(&request, &authorization),
+        );
+        let (status, mut body) = match is_operation {
+            true if has(Habit::Quota) && self.started.elapsed() > QUOTA_TIME => {
+                error(429, "the quota is used up")
+            }
+            true if is_guest && has(Habit::GuestsSeeNothing) && request.is_read() => {
+                let versions = Versions {
+                    count: 0,
+                    was_absent: true,
+                };
+                self.encode(&request.f, Reply::Missing, versions)
+            }
+            true if is_guest => error(if has(Habit::DenialIs400) { 400 } else { 401 }, "unknown session"),
             true => self.case.speed.serve(|| self.operate_or_wait(&request, stream))?,
             false => self.administer(&request),
         };
+        let list = body.pointer_mut(if has(Habit::BareBodies) { "" } else { "/value" });
+        let page = list
+            .and_then(Value::as_array_mut)
+            .filter(|_| has(Habit::Pages) && request.f == "members");
+        let has_next_page = page.is_some_and(|page| page.drain(PAGE_LENGTH.min(page.len())..).len() > 0);
         let body = if status == 204 {
             String::new()
         } else {
@@ -237,6 +252,9 @@ impl Node {
         let mut head = format!("HTTP/1.1 {status} -\r\ncontent-type: application/json\r\n");
         if status == 307 {
             head += &format!("location: http://{}{path}\r\n", self.peers[self.leader() - 1]);
+        }
+        if has_next_page {
+            head += "link: <?page=2>; rel=next\r\n";
         }
         let (first, rest) = body.split_at(body.len() / 2);
         let is_cut_off = is_operation && self.sometimes(Habit::CutOffResponses);

@@ -17,6 +17,7 @@ pub enum Stream {
     Breakage,
     Outage,
     Purchases,
+    Web,
 }
 
 pub struct Random(ChaCha8Rng);

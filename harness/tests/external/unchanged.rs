@@ -7,6 +7,7 @@ use crate::framework::{HARNESS, Outcome, Sandbox};
 
 tests! {
     []: old_data_is_a_setup_error_which_cwd_prevents, all_commands_get_cwd_and_env;
+    [Python]: old_data_that_appears_at_the_first_write_is_no_violation;
     [OWN_LOCALHOST]: fixed_ports_work_in_namespaces, try_finds_a_store_that_needs_localhost;
 }
 
@@ -41,6 +42,32 @@ fn old_data_is_a_setup_error_which_cwd_prevents(sandbox: &Sandbox) {
     run(sandbox, &file, TEST).expect(HARNESS, &["old data", "for k0", "cwd = "]);
     let file = system_file("{{ http.listen }}", "state", "count = 1\ncwd = '{{ data }}'");
     run(sandbox, &file, TEST).expect(0, &[]);
+}
+
+fn old_data_that_appears_at_the_first_write_is_no_violation(sandbox: &Sandbox) {
+    // Like a Raft leader, it applies its old entries only with a new one.
+    let server = r#"
+import http.server, sys
+log, data = open("log", "a+"), {}
+class Handler(http.server.BaseHTTPRequestHandler):
+    def reply(self, body):
+        self.wfile.write(b"HTTP/1.0 200 -\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body.encode()))
+    def do_PUT(self):
+        print(self.path, file=log, flush=True)
+        data.clear()
+        for line in open("log"):
+            _, key, value = line.split("/")
+            data.setdefault(key, []).append(int(value))
+        self.reply("true")
+    def do_GET(self):
+        self.reply(str(data.get(self.path[1:], [])))
+http.server.HTTPServer(("127.0.0.1", int(sys.argv[1].split(":")[1])), Handler).serve_forever()
+"#;
+    sandbox.write("my store/store.py", server);
+    sandbox.write("my store/log", "/k0/900000\n");
+    let file = "[node]\ncount = 1\nstart = 'python3 store.py {{ http.listen }}'\n[client]\n\
+                members = ['GET /{{ key }}', 'json']\nadd = 'PUT /{{ key }}/{{ value }}'";
+    run(sandbox, file, &format!("{TEST} -w set")).expect(2, &["900000", "/log", "cwd = "]);
 }
 
 fn all_commands_get_cwd_and_env(sandbox: &Sandbox) {

@@ -6,12 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
 
+use perjury_core::history::access::{elements_of, is_ok};
 use perjury_core::{Function, History, Operation, Outcome, Value};
 use perjury_engine::event_loop::Inbox;
 use perjury_runner::{HarnessError, HarnessErrorKind, Input, TRIAL_VALUES};
 use perjury_runtime::Instant;
 use perjury_verdict::{Doubt, DoubtKind};
 use perjury_workloads::Call;
+use perjury_workloads::kafka::WATCH;
 use serde_json::Value as Json;
 
 use super::calls::Calls;
@@ -105,9 +107,94 @@ fn read_of(workload: &str, key: &str) -> Option<Call> {
     })
 }
 
+/// Signs of old data that only the history has. `old_files` returns the files that the nodes write, and that were there before.
+pub(super) fn find_in_history(
+    history: &History,
+    workload: &str,
+    old_files: impl FnOnce() -> Option<String>,
+) -> Option<Doubt> {
+    let message = match workload {
+        _ if required_keys(workload).is_empty() => return None,
+        "bank" => find_old_balances(history)?,
+        WATCH => find_old_value(history)?,
+        "register" | "cas" | "delete" | "set" | "append" => {
+            format!("{}, which may be in {}", find_old_value(history)?, old_files()?)
+        }
+        _ => find_old_message(history)?,
+    };
+    let message = format!("{message}, probably from an earlier run ({FRESH_DIRECTORY_HINT})");
+    Some(Doubt::new(DoubtKind::OldMessages, message))
+}
+
+/// Old balances do no harm unless their total is not 0. Every read then has that total.
+fn find_old_balances(history: &History) -> Option<String> {
+    let total_of = |transaction: &Operation| {
+        let balances =
+            elements_of(&transaction.completion.value)
+                .iter()
+                .map(|step| match elements_of(step) {
+                    [f, _, Value::Int(balance)] if *f == "r".into() => Some(i128::from(*balance)),
+                    [f, _, Value::Nil] if *f == "r".into() => Some(0),
+                    _ => None,
+                });
+        balances.sum::<Option<i128>>()
+    };
+    let mut totals = history
+        .operations
+        .iter()
+        .filter(|one| is_ok(one))
+        .filter_map(total_of);
+    let first = totals.next().filter(|total| *total != 0)?;
+    totals
+        .all(|total| total == first)
+        .then(|| format!("the accounts began with a total of {first}"))
+}
+
+/// A store may apply its old entries only with the first write, and the probes of `watch` are writes. Old data is then in the first
+/// read of a key that finds anything.
+fn find_old_value(history: &History) -> Option<String> {
+    fn parts(value: &Value) -> &[Value] {
+        match value {
+            Value::List(elements) => elements,
+            value => std::slice::from_ref(value),
+        }
+    }
+    let is_read = |one: &&Operation| matches!(one.f.name(), "read" | WATCH);
+    let (mut sent, mut keys) = (HashMap::new(), BTreeSet::new());
+    for update in history.operations.iter().filter(|one| !is_read(one)) {
+        for value in parts(&update.argument) {
+            sent.entry((&update.key, value)).or_insert(update.invoked.index);
+        }
+    }
+    let mut reads = history.operations.iter().filter(is_read).filter(|one| is_ok(one));
+    reads.find_map(|read| {
+        let results = parts(&read.completion.value)
+            .iter()
+            .filter_map(|part| match read.f {
+                Function::Read => Some(part),
+                // An event begins with its revision.
+                _ => elements_of(part).get(1),
+            });
+        let mut values = results.filter(|value| has_data(&serde_json::json!(value)));
+        if keys.contains(&read.key) || values.clone().next().is_none() {
+            return None;
+        }
+        keys.insert(&read.key);
+        let old = values.find(|value| {
+            sent.get(&(&read.key, *value))
+                .is_none_or(|at| *at > read.returned())
+        })?;
+        Some(format!(
+            "{} began with {}",
+            read.key.as_ref()?,
+            abbreviate(&old.to_string(), 60)
+        ))
+    })
+}
+
 /// A queue cannot be read before the test, since a dequeue may wait and then take one of the test's messages. So this looks
 /// at the first message that each queue delivered.
-pub(super) fn find_old_messages(history: &History, workload: &str) -> Option<Doubt> {
+fn find_old_message(history: &History) -> Option<String> {
     let named = |name| {
         history
             .operations
@@ -131,14 +218,12 @@ pub(super) fn find_old_messages(history: &History, workload: &str) -> Option<Dou
         .filter(|one| keys.insert(&one.key))
         .find(|one| !is_new(one))?;
     let value = serde_json::json!(old.completion.value);
-    if required_keys(workload).is_empty() || !has_data(&value) || !delivered.clone().any(is_new) {
-        return None;
-    }
-    let message = format!(
-        "the queue began with the message {}, probably from an earlier run ({FRESH_DIRECTORY_HINT})",
-        abbreviate(&value.to_string(), 60)
-    );
-    Some(Doubt::new(DoubtKind::OldMessages, message))
+    (has_data(&value) && delivered.clone().any(is_new)).then(|| {
+        format!(
+            "the queue began with the message {}",
+            abbreviate(&value.to_string(), 60)
+        )
+    })
 }
 
 /// A value that a node had before any write.

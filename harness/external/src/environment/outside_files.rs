@@ -95,6 +95,18 @@ impl OutsideFiles {
     pub fn describe(&self, programs: &Programs, root: &Path) -> Option<String> {
         list_some(&self.written(programs, root))
     }
+
+    /// The same for those that may have existed before the first start.
+    pub fn describe_old(&self, programs: &Programs, root: &Path) -> Option<String> {
+        let mut files = self.written(programs, root);
+        files.retain(|path| {
+            !path
+                .metadata()
+                .and_then(|file| file.created())
+                .is_ok_and(|at| at > self.since)
+        });
+        list_some(&files)
+    }
 }
 
 /// The first few of these files, if there are any.

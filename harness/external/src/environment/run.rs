@@ -93,6 +93,12 @@ impl ExternalCluster {
                 "warning: no fault could hit some requests, because the relay cannot read them: {what}"
             ));
         }
+        let old_files = || {
+            self.outside_files
+                .describe_old(&self.programs, self.layout.root())
+        };
+        let old_data = old_data::find_in_history(&finished.history, &self.calls.workload, old_files);
+        finished.doubts.extend(old_data);
         let version = self.query_late_version(finished);
         let earlier = self.programs.disk_log.conflicts(&self.secrets);
         let failpoints = self.programs.failpoints.hits();
@@ -113,8 +119,6 @@ impl ExternalCluster {
         finished.incidents.append(&mut self.exits.allowed);
         finished.resends = self.calls.resends.counts;
         finished.resend_conflicts = self.calls.resends.conflicts();
-        let old_messages = old_data::find_old_messages(&finished.history, &self.calls.workload);
-        finished.doubts.extend(old_messages);
         finished.disk_conflicts = self.programs.disk_log.conflicts(&self.secrets);
         // The commands that are killed at the end have no effect on the result.
         finished

@@ -14,6 +14,7 @@ mod load;
 mod logs;
 mod messaging;
 mod models;
+mod old_data;
 mod outages;
 mod own_faults;
 mod ranges;
@@ -40,6 +41,7 @@ tests! {
     ..logs::tests();
     ..messaging::tests();
     ..models::tests();
+    ..old_data::tests();
     ..outages::tests();
     ..own_faults::tests();
     ..ranges::tests();

@@ -23,6 +23,7 @@ tests! {
         a_stall_blocks_writes,
         seek_data_finds_dirty_mapped_pages,
         a_failed_overwrite_is_never_read,
+        a_kill_keeps_an_overwrite_that_readers_can_see,
         setup_through_a_mapping_can_be_made_durable,
         some_changes_are_committed_at_once,
         setup_can_be_made_durable,
@@ -439,6 +440,19 @@ open('results', 'w').write(str([libc.write(file, b'y', 1), libc.fsync(file), ope
             .expect("sent");
         script.reach("end");
         assert_eq!(script.read("results"), expected);
+    }
+}
+
+fn a_kill_keeps_an_overwrite_that_readers_can_see() {
+    for (flags, expected) in [("os.O_WRONLY", "x"), ("os.O_RDWR", "y")] {
+        let script = format!(
+            "
+file = os.open('new', os.O_CREAT | {flags}); os.pwrite(file, b'x' * 4096, 0); os.rename('new', 'db')
+os.write(file, b'y')"
+        );
+        let mut script = Script::held_at(&script, "before write db");
+        script.supervisor.kill();
+        assert_eq!(&script.read("db")[..1], expected, "{flags}");
     }
 }
 

@@ -70,17 +70,15 @@ impl Disk {
 
     /// Whether a buffered write can still fail without effect. The kernel has already put its bytes into the page cache.
     fn try_withdraw(&self, access: Access, offset: u64) -> io::Result<bool> {
-        if processes::is_dying(access.thread.cast_signed()) {
-            // The cache ends with the node, but other threads may have read a mapping without a lock.
-            return Ok(!has_mapping(
-                format!("/proc/{}", access.thread).as_ref(),
-                &[access.inode],
-            ));
-        }
         let is_append = offset >= self.descriptor(access.inode)?.metadata()?.len();
-        let mut handles = lock(&self.handles);
-        handles.stale.insert(access.inode);
-        Ok(is_append || !handles.has_reader(access.inode))
+        let is_unseen = is_append || !lock(&self.handles).has_reader(access.inode);
+        if processes::is_dying(access.thread.cast_signed()) {
+            // The cache ends with the node, but other threads may have read it without a lock.
+            let process = format!("/proc/{}", access.thread);
+            return Ok(is_unseen && !has_mapping(process.as_ref(), &[access.inode]));
+        }
+        lock(&self.handles).stale.insert(access.inode);
+        Ok(is_unseen)
     }
 
     /// Stores pages that were changed through `mmap`. They come from the kernel, so neither failpoints nor a stall apply.
