@@ -48,6 +48,8 @@ pub(crate) struct Series {
     shared_failures: u64,
     /// Set if each request is prepared, and its effect is read back.
     pub effects: Option<EffectCheck>,
+    /// Set if it writes this key, which does not exist yet.
+    pub new_key: Option<Key>,
     pub error: String,
     /// When the next request is due; `None` while one is in flight.
     pub due_ns: Option<u64>,
@@ -70,6 +72,7 @@ impl Series {
             peer: None,
             shared_failures: 0,
             effects: None,
+            new_key: None,
             error: String::new(),
             due_ns: Some(0),
             client: 0,

@@ -172,8 +172,10 @@ fn find_old_value(history: &History) -> Option<String> {
             .iter()
             .filter_map(|part| match read.f {
                 Function::Read => Some(part),
-                // An event begins with its revision.
-                _ => elements_of(part).get(1),
+                _ => match elements_of(part) {
+                    [Value::Int(_revision), value] => Some(value),
+                    _ => None,
+                },
             });
         let mut values = results.filter(|value| has_data(&serde_json::json!(value)));
         if keys.contains(&read.key) || values.clone().next().is_none() {

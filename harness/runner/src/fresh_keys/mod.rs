@@ -236,6 +236,12 @@ impl FreshKeys {
         *failures >= 2 * u32::from(nodes)
     }
 
+    /// A key that nothing has written, if the store has accepted others.
+    pub(crate) fn unused_key(&self) -> Option<Key> {
+        let has_accepted = self.is_acknowledged.values().any(|is| *is);
+        has_accepted.then(|| format!("{PREFIX}{}", self.is_acknowledged.len()).into())
+    }
+
     /// A key that can be written even if fresh keys have filled the store.
     pub(crate) fn existing_key(&self) -> Option<Key> {
         self.existing.clone()

@@ -20,6 +20,7 @@ use super::exchanges::function_of;
 use super::recovery::WriteCheck;
 use crate::clients::{OpenOperation, Purpose};
 use crate::effects::{EffectCheck, Progress, Step, last_write, source_of};
+use crate::fresh_keys::FreshKeys;
 use crate::options::MS;
 use crate::record::OperationResult;
 use crate::runner::Runner;
@@ -86,6 +87,12 @@ impl Runner {
                 series.extend(self.plan_series(f, leader, !is_repeatable));
             }
             checks.extend(self.plan_effect_checks(f, leader));
+        }
+        let new_key = self.fresh_keys.as_ref().and_then(FreshKeys::unused_key);
+        if new_key.is_some() && self.restart.is_none() {
+            let mut creation = Series::new("write", leader, Target::Leader, 0.0, true);
+            creation.new_key = new_key;
+            checks.push_back(creation);
         }
         let has_leader = series
             .iter()
@@ -310,7 +317,8 @@ impl Runner {
             return Some(served.map_or(failed, |(_, call)| call).clone());
         }
         let mut call = self.generate_like(client, |call| function_of(call) == series.f)?;
-        call = self.with_known_key(call, series.search.as_ref().map(|(key, _)| key.clone()));
+        let searched = series.search.as_ref().map(|(key, _)| key.clone());
+        call = self.with_known_key(call, searched.or(series.new_key.clone()));
         if let (Function::Cas, Value::List(pair)) = (&call.f, &call.value)
             && let [Value::Nil, new] = &pair[..]
         {
@@ -439,7 +447,8 @@ impl Runner {
             };
             let error = end.error.as_deref().filter(|error| !is_legal(error));
             // A queue may be full.
-            let is_refusal = series.needs_one && end.outcome == Outcome::Fail && f != "delete";
+            let is_refusal =
+                series.needs_one && end.outcome == Outcome::Fail && f != "delete" && series.new_key.is_none();
             let nodes = self.serving_nodes();
             let has_peers = matches!(series.target, Target::Node | Target::Suspect) && nodes.len() > 1;
             let mut pause_ns = None;
@@ -542,6 +551,11 @@ impl Runner {
                     .requests
                     .failing_writes
                     .extend(error.map(|error| (series.node, error)));
+            } else if series.new_key.is_some() {
+                let text = format!("the last writes of fresh keys failed with {}", series.error);
+                self.seen
+                    .incidents
+                    .push(Incident::of_request(Circumstance::FullStore, text));
             } else if series.effects.as_ref().is_some_and(|check| check.misses > 0) {
                 self.add_gap(GapKind::LastingErrors, describe_miss(series));
             } else if series.effects.is_some() && (series.needs_one || series.requests == 0) {

@@ -11,6 +11,7 @@ tests! {
         a_delete_may_conflict_with_a_recent_write,
         a_series_that_does_not_end_leaves_time_for_the_others,
         a_log_may_lag,
+        a_new_key_has_to_be_accepted,
         a_resend_after_the_test_must_change_nothing;
 }
 
@@ -84,6 +85,14 @@ fn a_series_that_does_not_end_leaves_time_for_the_others() {
         _ => None,
     })
     .gets(2, &["lasting-errors"]);
+}
+
+fn a_new_key_has_to_be_accepted() {
+    late("register", |call| {
+        let is_new = call.f == "write" && !call.node.data().contains_key(call.key);
+        is_new.then(|| Some((500, "no index".into())))
+    })
+    .gets(2, &["fixed-keys"]);
 }
 
 fn a_log_may_lag() {
