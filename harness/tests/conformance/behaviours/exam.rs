@@ -11,6 +11,7 @@ tests! {
         a_delete_may_conflict_with_a_recent_write,
         a_series_that_does_not_end_leaves_time_for_the_others,
         a_log_may_lag,
+        a_node_may_not_break_at_the_last_resends,
         a_new_key_has_to_be_accepted,
         a_resend_after_the_test_must_change_nothing;
 }
@@ -19,6 +20,9 @@ const OPERATIONS: &str = "delete = 'POST /delete/{{ key }}'
 increment = 'POST /increment/{{ key }}/{{ value }}'
 append = 'POST /append/{{ key }}/{{ value }}'
 members = ['GET /members/{{ key }}', 'json']";
+
+const IDEMPOTENT: &str = "idempotent = ['increment']
+increment = 'POST /increment/{{ key }}/{{ value }}/{{ request_id }}'";
 
 /// After the restart, `respond` may replace the correct response.
 fn late(workload: &str, respond: impl Fn(&Call<'_>) -> Option<Response> + Send + Sync + 'static) -> Scripted {
@@ -95,6 +99,35 @@ fn a_new_key_has_to_be_accepted() {
     .gets(2, &["fixed-keys"]);
 }
 
+fn a_node_may_not_break_at_the_last_resends() {
+    // Only those bring an ID from before the restart so long after it.
+    let store = Scripted::new(|call| {
+        let id = format!("#{}", json!(call.arguments.get(1)));
+        let known = call
+            .node
+            .data()
+            .get(&id)
+            .cloned()
+            .filter(|_| call.f == "increment");
+        if known == Some(false.into()) && call.node.is_restarted && now_ms(call) > 4_000 {
+            call.node.data().insert("#broken".to_owned(), true.into());
+        }
+        if call.node.data().contains_key("#broken") {
+            return Some((500, "corrupt log".into()));
+        } else if known.is_some() {
+            return Some((200, true.into()));
+        }
+        call.node.data().insert(id, call.node.is_restarted.into());
+        call.execute()
+    });
+    one_node(store)
+        .with_lines(IDEMPOTENT)
+        .kill(1_500, &["n1"])
+        .options("-t 8s --rate 200 -w counter")
+        .gets(2, &["lasting-errors"])
+        .prints(&["after the exam.*corrupt log"]);
+}
+
 fn a_log_may_lag() {
     let store = Scripted::new(|call| {
         let (mut data, now) = (call.node.data(), now_ms(call));
@@ -136,7 +169,7 @@ fn a_resend_after_the_test_must_change_nothing() {
             }
         });
         one_node(store)
-            .with_lines("idempotent = ['increment']\nincrement = 'POST /increment/{{ key }}/{{ value }}/{{ request_id }}'")
+            .with_lines(IDEMPOTENT)
             .kill(1_500, &["n1"])
             .options("-t 8s --rate 200 -w counter")
     };
