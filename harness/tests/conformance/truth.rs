@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The store's journal, in the case's folder.
-const JOURNAL: &str = "truth.jsonl";
+const JOURNAL: &str = "perjury-truth.jsonl";
 
 /// How long after its timeout, or after a fault, a dequeue may still be executed. The manual allows 2 s from the node's next response.
 const LATE_DEQUEUE_NS: u64 = 2_500_000_000;

@@ -65,6 +65,8 @@ http.server.HTTPServer(("127.0.0.1", int(sys.argv[1].split(":")[1])), Handler).s
 "#;
     sandbox.write("my store/store.py", server);
     sandbox.write("my store/log", "/k0/900000\n");
+    // The log has to be clearly older than the run.
+    std::thread::sleep(std::time::Duration::from_millis(100));
     let file = "[node]\ncount = 1\nstart = 'python3 store.py {{ http.listen }}'\n[client]\n\
                 members = ['GET /{{ key }}', 'json']\nadd = 'PUT /{{ key }}/{{ value }}'";
     run(sandbox, file, &format!("{TEST} -w set")).expect(2, &["900000", "/log", "cwd = "]);

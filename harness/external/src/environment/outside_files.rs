@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use perjury_inject::host::processes;
 
@@ -15,6 +15,9 @@ const MAX_ENTRIES: usize = 2_000;
 const SKIPPED_DIRECTORIES: [&str; 5] = [".git", ".venv", "__pycache__", "node_modules", "target"];
 
 const MAX_LISTED: usize = 4;
+
+/// The times of files come from a coarse clock, which may be this far behind.
+const FILE_CLOCK_LAG: Duration = Duration::from_millis(20);
 
 /// What to do about such files.
 pub const FRESH_DIRECTORY_HINT: &str =
@@ -103,7 +106,7 @@ impl OutsideFiles {
             !path
                 .metadata()
                 .and_then(|file| file.created())
-                .is_ok_and(|at| at > self.since)
+                .is_ok_and(|at| at + FILE_CLOCK_LAG > self.since)
         });
         list_some(&files)
     }
