@@ -101,6 +101,9 @@ impl Test {
     }
 }
 
+/// Every running test shares this, unless it is being tried again.
+static MACHINE: RwLock<()> = RwLock::new(());
+
 /// A function that takes nothing or a [`Sandbox`], and fails by a panic or an error.
 pub trait Body<Form>: Send + 'static {
     fn run(self) -> Result<(), Failed>;
@@ -108,6 +111,7 @@ pub trait Body<Form>: Send + 'static {
 
 impl<F: FnOnce() -> R + Send + 'static, R: TestResult> Body<fn() -> R> for F {
     fn run(self) -> Result<(), Failed> {
+        let _lock = MACHINE.read();
         self().into_result()
     }
 }
@@ -136,9 +140,8 @@ impl TestResult for Result<(), Failed> {
 
 /// Runs a test, which fails if it leaves a process behind.
 ///
-/// On a busy machine, the right verdict may be unknown. The test then gets more tries, without the load of other sandboxes.
+/// On a busy machine, the right verdict may be unknown. The test then gets more tries, without the load of other tests.
 fn in_sandbox(test: &dyn Fn(&Sandbox) -> Result<(), Failed>) -> Result<(), Failed> {
-    static MACHINE: RwLock<()> = RwLock::new(());
     let mut tries = 0;
     loop {
         let _lock = match tries {

@@ -156,14 +156,7 @@ fn login_requests(sandbox: &Sandbox) {
 
 fn login_credentials(sandbox: &Sandbox) {
     describe_notes(sandbox, r#"{ request = "POST /away", form.id = "{{ id }}" }"#);
-    // The start times out, which overload may excuse.
-    let outcome = sandbox.run(TEST);
-    let exit = if outcome.output.contains("was overloaded") {
-        2
-    } else {
-        HARNESS
-    };
-    outcome.expect(exit, &["may not see the request's credentials"]);
+    sandbox.expect(TEST, HARNESS, &["may not see the request's credentials"]);
     describe_notes(sandbox, "");
     sandbox.edit("shop.toml", "json.access_token", "json.typo");
     sandbox.expect_match(TEST, HARNESS, &["no value for id .*access_token"]);
