@@ -57,7 +57,8 @@ fn steps<'h>(transaction: &'h Value, names: &[&str]) -> Vec<Entry<'h>> {
     elements(transaction).iter().filter_map(step).collect()
 }
 
-fn elements(value: &Value) -> &[Value] {
+/// The elements of a list, or any other value by itself.
+pub(crate) fn elements(value: &Value) -> &[Value] {
     match value {
         Value::List(elements) => elements,
         value => std::slice::from_ref(value),

@@ -38,11 +38,6 @@ impl ExternalCluster {
 
     fn check_resends(&mut self, updates: &[Request], finished: &FinishedTest) -> Option<Gap> {
         let (read, mut changes) = (self.calls.read_of_state()?, 0);
-        let nodes = Vec::from_iter(
-            (1..=self.layout.nodes)
-                .map(Node)
-                .filter(|node| self.serves_clients(*node)),
-        );
         for update in updates {
             // Any other node may be a follower.
             let has_passed_exam = |node: Node| {
@@ -52,7 +47,7 @@ impl ExternalCluster {
                     .map(|one| one.f.as_ref() == Some(&update.f));
                 is_update.clone().any(|is| is) && is_update.clone().any(|is| !is)
             };
-            for &node in &nodes {
+            for node in self.client_nodes() {
                 match self.changes_state(node, &read, update) {
                     Ok(has_changed) => {
                         changes += u32::from(has_changed);
@@ -108,7 +103,7 @@ impl ExternalCluster {
         let before = read(self)?;
         self.send_until_settled(|cluster| Request {
             id: cluster.queries.register(QueryPurpose::Waited),
-            node: cluster.layout.client_node(&cluster.system_file, node).to_string(),
+            node: node.to_string(),
             leader: cluster.known_leader().map(|leader| leader.to_string()),
             setup: cluster.layout.from_setup.clone(),
             connection: None,

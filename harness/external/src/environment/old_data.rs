@@ -20,6 +20,7 @@ use super::calls::Calls;
 use super::drivers::Drivers;
 use super::outside_files::FRESH_DIRECTORY_HINT;
 use super::queries::{Queries, QueryPurpose};
+use crate::failed_writes::elements;
 use perjury_clients::message::{Request, Response};
 use perjury_clients::protocol::abbreviate;
 use perjury_clients::protocol::secrets::Secrets;
@@ -153,22 +154,16 @@ fn find_old_balances(history: &History) -> Option<String> {
 /// A store may apply its old entries only with the first write, and the probes of `watch` are writes. Old data is then in the first
 /// read of a key that finds anything.
 fn find_old_value(history: &History) -> Option<String> {
-    fn parts(value: &Value) -> &[Value] {
-        match value {
-            Value::List(elements) => elements,
-            value => std::slice::from_ref(value),
-        }
-    }
     let is_read = |one: &&Operation| matches!(one.f.name(), "read" | WATCH);
     let (mut sent, mut keys) = (HashMap::new(), BTreeSet::new());
     for update in history.operations.iter().filter(|one| !is_read(one)) {
-        for value in parts(&update.argument) {
+        for value in elements(&update.argument) {
             sent.entry((&update.key, value)).or_insert(update.invoked.index);
         }
     }
     let mut reads = history.operations.iter().filter(is_read).filter(|one| is_ok(one));
     reads.find_map(|read| {
-        let results = parts(&read.completion.value)
+        let results = elements(&read.completion.value)
             .iter()
             .filter_map(|part| match read.f {
                 Function::Read => Some(part),

@@ -257,11 +257,7 @@ impl ExternalCluster {
         }
         let now = Instant::now();
         if self.calls.resends.next()? <= now {
-            let nodes = Vec::from_iter(
-                (1..=self.layout.nodes)
-                    .map(Node)
-                    .filter(|node| self.serves_clients(*node)),
-            );
+            let nodes = self.client_nodes();
             for (request, reason) in self.calls.resends.take_due(now, &nodes) {
                 self.resend(request, &reason);
             }
@@ -274,6 +270,15 @@ impl ExternalCluster {
         for request in self.calls.resends.take_late(node, Instant::now()) {
             self.resend(request, "after a restart");
         }
+    }
+
+    /// The nodes that serve clients.
+    pub(super) fn client_nodes(&self) -> Vec<Node> {
+        Vec::from_iter(
+            (1..=self.layout.nodes)
+                .map(Node)
+                .filter(|node| self.serves_clients(*node)),
+        )
     }
 
     pub(super) fn serves_clients(&self, node: Node) -> bool {
