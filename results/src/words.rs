@@ -204,10 +204,10 @@ pub(crate) fn recovery(evidence: &crate::Evidence) -> Option<String> {
         false => "every node".to_owned(),
     };
     let slowest = duration(recovery.slowest_ns()?);
-    let write = if recovery.accepted_write {
-        ", and a write succeeded"
-    } else {
-        ""
+    let write = match recovery.accepted_write {
+        true if recovery.is_write_unread => ", and a write succeeded, whose effect was not checked",
+        true => ", and a write succeeded",
+        false => "",
     };
     Some(match evidence.faults.is_empty() {
         true => format!("{who} responded within {slowest} after the main phase{write}"),

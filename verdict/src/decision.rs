@@ -261,7 +261,9 @@ impl SummaryFields {
     /// Records what an excused failure becomes.
     fn apply(&mut self, rule: &Excuse, reason: &str, failure: String) {
         match rule.effect {
-            Effect::Ignored | Effect::Allowed | Effect::RecordedHarnessError => {}
+            Effect::Ignored | Effect::Allowed => {}
+            // Only a full disk has no harness error of its own.
+            Effect::HarnessError if !self.harness_errors.is_empty() => {}
             Effect::Gap(kind) => self
                 .coverage
                 .add_gaps([Gap::new(kind, format!("{failure}; {reason}"))]),
@@ -351,6 +353,7 @@ impl Summary {
             nodes: nodes.clone().map(|one| (one.node, one.after)).collect(),
             evidence: nodes.filter_map(|one| Some((one.node, one.evidence?))).collect(),
             accepted_write: run.accepted_write,
+            is_write_unread: run.accepted_write && run.test.has_own_operations && !run.test.has_model,
         });
         let is_violated = |property: &str| self.anomalies.iter().any(|one| one.property == property);
         let is_valid = self.outcome == RunOutcome::Valid;

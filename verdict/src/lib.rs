@@ -16,6 +16,7 @@
 mod availability;
 mod checked;
 pub mod data;
+mod deadlines;
 mod decision;
 pub mod exit;
 mod failure;

@@ -128,6 +128,9 @@ pub struct TestFacts {
     /// Whether its file has `leader`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub reports_leader: bool,
+    /// Whether its file says that a login never ends.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_lasting_login: bool,
     /// Whether a system file describes the system.
     pub is_external: bool,
     /// The time that the cluster has to recover, in milliseconds.

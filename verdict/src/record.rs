@@ -200,6 +200,9 @@ pub struct RecoveryRecord {
     /// Whether the cluster accepted a write after the final reads. Bundled systems are not asked to.
     #[serde(default, skip_serializing_if = "is_default")]
     pub accepted_write: bool,
+    /// Whether its effect was not checked, because only the user's own checker knows what it should be.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_write_unread: bool,
 }
 
 impl RecoveryRecord {
@@ -311,48 +314,54 @@ impl Excused {
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "the table of rules explains them")]
 pub enum ExcuseKind {
-    LostStore,
+    #[serde(alias = "lost-store")]
     MayCrash,
     LateExit,
-    FixedKeys,
     #[serde(alias = "absent-key", alias = "full-store", alias = "follower")]
     AllowedRejection,
-    StartedAlone,
-    DisturbedRestart,
-    OtherRestart,
+    #[serde(alias = "started-alone", alias = "disturbed-restart")]
+    RepeatedRestart,
     SafetyOnly,
-    DiskFailed,
-    FullDisk,
-    NeedsReboot,
-    UnusualResponses,
-    SharedSlots,
+    #[serde(alias = "disk-failed", alias = "full-disk", alias = "needs-reboot")]
+    HarnessFailed,
     #[serde(alias = "shared-objects")]
     WrongModel,
+    UnusualResponses,
+    #[serde(alias = "shared-slots")]
+    FixedKeys,
     OldMessages,
     IncompleteImage,
-    #[serde(alias = "doubtful-image", alias = "not-repeated")]
+    #[serde(alias = "doubtful-image", alias = "not-repeated", alias = "other-restart")]
     NotConfirmed,
-    #[serde(alias = "outside-disk", alias = "command-interrupted")]
+    #[serde(
+        alias = "outside-disk",
+        alias = "command-interrupted",
+        alias = "daemon-killed"
+    )]
     DiskConflict,
-    DaemonKilled,
     DriverSilent,
     FaultNotUndone,
-    LostQuorum,
-    Unreadable,
-    ExpiredLogin,
-    Refused,
-    MayBeFollower,
-    BlockingRead,
-    SameWhenHealthy,
-    NeverWorked,
-    LeaderReads,
+    #[serde(alias = "lost-quorum")]
     DamagedData,
-    NodeNotTried,
-    LegalRejection,
+    #[serde(
+        alias = "unreadable",
+        alias = "expired-login",
+        alias = "refused",
+        alias = "legal-rejection"
+    )]
+    Rejected,
+    #[serde(
+        alias = "may-be-follower",
+        alias = "same-when-healthy",
+        alias = "never-worked",
+        alias = "leader-reads"
+    )]
+    NeverServed,
     OutageNotProven,
     LargeValues,
     Overload,
-    PartlyRecovered,
+    #[serde(alias = "blocking-read", alias = "node-not-tried", alias = "partly-recovered")]
+    Inconclusive,
     /// A kind that a later version wrote.
     #[serde(other)]
     Other,

@@ -175,6 +175,11 @@ impl Exchange {
         self.error_words().find_map(|word| word.parse().ok())
     }
 
+    /// Whether the node responded with an error whose status code does not blame the server.
+    pub(crate) fn has_rejection_status(&self) -> bool {
+        self.has_response() && self.status().is_some_and(|status| (200..500).contains(&status))
+    }
+
     /// Whether the node reported an error of its own that is neither temporary nor classified by the file, such as HTTP's 500.
     pub fn is_server_error(&self) -> bool {
         self.may_be_server_error() && self.status().is_some()
@@ -246,7 +251,7 @@ pub struct Requests {
     /// The nodes that kept responding to writes at the end with a server error that no healthy follower gave, with that error.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failing_writes: BTreeMap<Node, String>,
-    /// The nodes that kept failing a function at the end which they had served and all other nodes serve, with it and the error.
+    /// The nodes that kept failing a function which other nodes serve, and did not serve it again, with it and the error.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub stopped_serving: BTreeMap<Node, (String, String)>,
     /// The functions that got an unreadable response which no fault explains.
@@ -382,6 +387,20 @@ impl Requests {
         self.early_rejections
             .iter()
             .any(|early| request.is_same_request(early) && request.has_form_of(early))
+    }
+
+    /// Whether the file classifies this rejection, and a healthy follower gave it.
+    pub(crate) fn is_followers(&self, rejection: &Exchange) -> bool {
+        let probes = self
+            .of(Stage::Healthy)
+            .filter(|one| self.followers_reject && one.f.is_none());
+        let early = self.early_rejections.iter().filter(|early| {
+            let mut successes = self.earlier_successes();
+            successes.any(|one| {
+                one.node != early.node && one.is_same_request(early) && one.last_at > early.last_at
+            })
+        });
+        rejection.ending == Ending::Fail && probes.chain(early).any(|healthy| rejection.repeats(healthy))
     }
 
     /// Whether a final read failed as it would at a healthy follower.

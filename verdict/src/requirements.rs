@@ -190,7 +190,7 @@ pub(crate) static REQUIREMENTS: [Requirement; 14] = [
         },
     },
     Requirement {
-        needs: "No node ended by failing a request that it had served, and that two or more other nodes all serve.",
+        needs: "No node stopped serving a request for good, either while it led or while two or more other nodes all serve it.",
         gap: GapKind::LastingErrors,
         needs_complete_run: true,
         missing: |run| {

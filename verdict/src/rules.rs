@@ -1,25 +1,20 @@
 //! The rules of the verdict. A failure counts unless one of them covers it. The manual's tables are generated from them.
 
-use std::collections::BTreeSet;
-
 use perjury_nemesis::list_nodes;
 use perjury_workloads::GapKind;
 
-use crate::failure::Failure;
+use crate::deadlines;
 use crate::harness_error::HarnessErrorKind;
 use crate::incident::{Circumstance, DoubtKind, Incident};
-use crate::observations::{DiskConflictKind, Observations};
+use crate::observations::DiskConflictKind;
 use crate::record::ExcuseKind;
-use crate::requests::{Contact, Ending, Exchange, Stage};
-use crate::requirements::{REQUIREMENTS, nodes_of, reason};
+use crate::requests::{Contact, Exchange, Stage};
+use crate::requirements::{REQUIREMENTS, reason};
 use crate::suspect::Class::{self, *};
 use crate::suspect::Suspect;
 
 /// Values up to this size do not explain a timeout or a full store.
 const SMALL_VALUE_SIZE: u32 = 4096;
-
-/// A request is known to work if this share of it succeeded, in percent.
-const RELIABLE_PERCENT: u64 = 80;
 
 /// What an excused failure becomes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,8 +27,6 @@ pub(crate) enum Effect {
     /// An unknown verdict, reported as the property `liveness`.
     UnknownLiveness,
     HarnessError,
-    /// The run already has the harness error that explains it.
-    RecordedHarnessError,
 }
 
 pub(crate) struct Excuse {
@@ -42,7 +35,7 @@ pub(crate) struct Excuse {
     /// The condition, for the manual.
     when: &'static str,
     pub effect: Effect,
-    /// The explanation for the user, if the condition holds.
+    /// The explanation for the user, if the condition holds for a failure that is no [incident](excuse_incident).
     applies: fn(&Suspect<'_>) -> Option<String>,
 }
 
@@ -66,9 +59,11 @@ impl Excuse {
             }
             _ if !matches!(self.effect, Effect::Gap(_)) => false,
             IncompleteImage => false,
-            NotConfirmed | OtherRestart | PartlyRecovered => true,
-            MayBeFollower => suspect.all_attempts(Exchange::has_response),
-            NeverWorked | SameWhenHealthy | LeaderReads => suspect.all_attempts(Exchange::is_server_error),
+            NotConfirmed => true,
+            Rejected => deadlines::known_rejection(suspect).is_none(),
+            NeverServed if suspect.class == Probe => suspect.all_attempts(Exchange::has_response),
+            NeverServed => suspect.all_attempts(Exchange::is_server_error),
+            Inconclusive => suspect.class == Degraded,
             _ => matches!(suspect.class, Anomaly | Crash | Output),
         }
     }
@@ -82,110 +77,75 @@ const ANY_FAILURE: &[Class] = &[
     Anomaly, Crash, Output, NotReady, Probe, FinalReads, LastWrite, Degraded, Outage, Divergence,
 ];
 
-/// The rules for incidents. The first that applies is used.
-static INCIDENT_EXCUSES: [Excuse; 8] = [
-    Excuse {
-        kind: ExcuseKind::LostStore,
-        covers: &[Crash],
-        when: "A service exited during a fault at itself or at something that it uses, or before it had served requests again, and not by a segmentation fault.",
-        effect: Effect::Allowed,
-        applies: |it| {
-            reason(
-                it.happened(Circumstance::ServiceFault) && !it.is_memory_fault(),
-                "a service may exit after a fault at itself or its store, and is restarted",
-            )
-        },
-    },
+/// The rule for a failure after which the test went on, and its explanation. Only its circumstance can excuse it.
+fn excuse_incident(incident: &Incident, class: Class) -> Option<(ExcuseKind, &'static str)> {
+    use ExcuseKind::*;
+    let is_orderly = !incident.is_memory_fault;
+    Some(match incident.circumstance {
+        Circumstance::CrashingFault => (MayCrash, "a fault allowed the node to exit"),
+        Circumstance::ServiceFault if is_orderly => (
+            MayCrash,
+            "a service may exit after a fault at itself or its store, and is restarted",
+        ),
+        Circumstance::AfterServiceFault if is_orderly => (
+            LateExit,
+            "it may have noticed an earlier fault only then. Repeat the test with --nemesis none",
+        ),
+        Circumstance::ServiceFault | Circumstance::AfterServiceFault => return None,
+        Circumstance::FixedKeys | Circumstance::FullStore => (
+            FixedKeys,
+            "other keys worked. If the store holds only a limited set of keys, add `fixed_keys = true` under [node]",
+        ),
+        Circumstance::AbsentKey => (
+            AllowedRejection,
+            "the key need not exist, and that rejection is not new",
+        ),
+        Circumstance::Follower => (AllowedRejection, "it counts as a follower"),
+        Circumstance::StartedAlone if is_orderly && matches!(class, Crash | Output) => (
+            RepeatedRestart,
+            "the node was started on an image without its peers",
+        ),
+        Circumstance::DisturbedRestart => (
+            RepeatedRestart,
+            "a restart on an image failed because of the machine, and was repeated",
+        ),
+        Circumstance::StartedAlone | Circumstance::OtherRestart => (
+            NotConfirmed,
+            "that was in another restart on an image, and is not confirmed",
+        ),
+    })
+}
+
+/// The first rule that applies is used.
+static EXCUSES: [Excuse; 22] = [
     Excuse {
         kind: ExcuseKind::MayCrash,
         covers: &[Crash],
-        when: "A fault [allowed the node to fail](#output-during-a-fault).",
+        when: "A fault [allowed the node to fail](#output-during-a-fault). Or a service exited, not by a segmentation fault, between the start of a fault at itself or at something that it uses and its next success.",
         effect: Effect::Allowed,
-        applies: |it| {
-            reason(
-                it.happened(Circumstance::CrashingFault),
-                "a fault allowed the node to exit",
-            )
-        },
+        applies: |_| None,
     },
     Excuse {
         kind: ExcuseKind::LateExit,
         covers: &[Crash],
         when: "A service exited within `start_timeout` after such a fault, but had served requests in between.",
         effect: NOT_SHOWN,
-        applies: |it| {
-            reason(
-                it.happened(Circumstance::AfterServiceFault) && !it.is_memory_fault(),
-                "it may have noticed an earlier fault only then. Repeat the test with --nemesis none",
-            )
-        },
-    },
-    Excuse {
-        kind: ExcuseKind::FixedKeys,
-        covers: &[Anomaly, Crash, Output, Request],
-        when: "It happened in the [trial](../guides/load.md#fresh-keys) of a store that serves only its first keys. Or the store stopped accepting fresh keys, but not other writes.",
-        effect: Effect::Gap(GapKind::FailedKeyTrial),
-        applies: |it| {
-            reason(
-                it.happened(Circumstance::FixedKeys) || it.happened(Circumstance::FullStore),
-                "other keys worked. If the store holds only a limited set of keys, add `fixed_keys = true` under [node]",
-            )
-        },
+        applies: |_| None,
     },
     Excuse {
         kind: ExcuseKind::AllowedRejection,
         covers: &[Request],
-        when: "The final reads of an unacknowledged fresh key got its write's rejection, or one of the healthy cluster. Or a follower gave a server error as it did before the faults, or a rejection that differs from a healthy one only in its message.",
+        when: "A [follower](../concepts/failover.md#followers-that-reject-requests) gave a server error as before the faults, or changed its message. Or the final reads of an unacknowledged fresh key got a rejection that is not new.",
         effect: Effect::Allowed,
-        applies: |it| {
-            let text = match it.incident?.circumstance {
-                Circumstance::AbsentKey => "the key need not exist, and that rejection is not new",
-                Circumstance::Follower => "it counts as a follower",
-                _ => return None,
-            };
-            Some(text.to_owned())
-        },
+        applies: |_| None,
     },
     Excuse {
-        kind: ExcuseKind::StartedAlone,
-        covers: &[Crash, Output],
-        when: "A node was started on an image without its peers, and it was no segmentation fault. The whole cluster then starts on that image.",
-        effect: Effect::Allowed,
-        applies: |it| {
-            reason(
-                it.happened(Circumstance::StartedAlone) && !it.is_memory_fault(),
-                "the node was started on an image without its peers",
-            )
-        },
-    },
-    Excuse {
-        kind: ExcuseKind::DisturbedRestart,
+        kind: ExcuseKind::RepeatedRestart,
         covers: ANY_FAILURE,
-        when: "`overload` or `needs-reboot` excused it in a restart on an image, which was then repeated.",
+        when: "A restart on an image was repeated, because the machine had disturbed it, or because a node without its peers had failed, though not by a segmentation fault.",
         effect: Effect::Allowed,
-        applies: |it| {
-            reason(
-                it.happened(Circumstance::DisturbedRestart),
-                "a restart on an image failed because of the machine, and was repeated",
-            )
-        },
+        applies: |_| None,
     },
-    Excuse {
-        kind: ExcuseKind::OtherRestart,
-        covers: ANY_FAILURE,
-        when: "It happened in another restart on an image than the stored one, and was not confirmed.",
-        effect: NO_CRASH_STATE,
-        applies: |it| {
-            reason(
-                it.happened(Circumstance::OtherRestart) || it.happened(Circumstance::StartedAlone),
-                "that was in another restart on an image, and is not confirmed",
-            )
-        },
-    },
-];
-
-/// The rules for all other failures. The first that applies is used.
-static EXCUSES: [Excuse; 30] = [
     Excuse {
         kind: ExcuseKind::SafetyOnly,
         covers: &[NotReady, Probe, FinalReads, LastWrite],
@@ -194,33 +154,18 @@ static EXCUSES: [Excuse; 30] = [
         applies: |it| reason(it.run.test.is_safety_only, "liveness is not checked"),
     },
     Excuse {
-        kind: ExcuseKind::DiskFailed,
+        kind: ExcuseKind::HarnessFailed,
         covers: ANY_FAILURE,
-        when: "A simulated disk gave an error that no fault asked for, or could not apply a power failure.",
-        effect: Effect::RecordedHarnessError,
+        when: "A simulated disk failed by itself, or a node could not start on an image for a reason that a reboot removes, such as a port that is in use. A full disk of the control node covers all but anomalies.",
+        effect: Effect::HarnessError,
         applies: |it| {
             let mut errors = it.run.harness_errors.iter();
-            reason(
-                errors.any(|error| error.kind == HarnessErrorKind::DiskFailed),
-                "a simulated disk failed",
-            )
+            let has_failed = errors.any(|error| error.kind == HarnessErrorKind::DiskFailed);
+            let is_full = it.run.full_disk.is_some() && it.class != Anomaly;
+            reason(has_failed, "a simulated disk failed")
+                .or(reason(is_full, "the control node's disk was full"))
+                .or(it.doubt(DoubtKind::NeedsReboot))
         },
-    },
-    Excuse {
-        kind: ExcuseKind::FullDisk,
-        covers: &[
-            Crash, Output, NotReady, Probe, FinalReads, LastWrite, Degraded, Outage, Divergence,
-        ],
-        when: "The control node's disk was full.",
-        effect: Effect::HarnessError,
-        applies: |it| reason(it.run.full_disk.is_some(), "the control node's disk was full"),
-    },
-    Excuse {
-        kind: ExcuseKind::NeedsReboot,
-        covers: ANY_FAILURE,
-        when: "A node could not start on an image for a reason that a reboot removes, such as a port or a process id that is in use.",
-        effect: Effect::RecordedHarnessError,
-        applies: |it| it.doubt(DoubtKind::NeedsReboot),
     },
     Excuse {
         kind: ExcuseKind::WrongModel,
@@ -248,16 +193,16 @@ static EXCUSES: [Excuse; 30] = [
         },
     },
     Excuse {
-        kind: ExcuseKind::SharedSlots,
-        covers: &[Anomaly],
-        when: "In the trial, one fresh key had the value of another, and `--fresh-keys on` was not given.",
+        kind: ExcuseKind::FixedKeys,
+        covers: &[Anomaly, Crash, Output, Request],
+        when: "It happened in the [trial](../guides/load.md#fresh-keys) of a store that serves only its first keys, or keys shared a value there without `--fresh-keys on`. Or the store stopped accepting fresh keys, but not other writes.",
         effect: Effect::Gap(GapKind::FailedKeyTrial),
-        applies: |it| it.doubt(DoubtKind::SharedSlots),
+        applies: |it| it.doubt(DoubtKind::SharedSlots).filter(|_| it.class == Anomaly),
     },
     Excuse {
         kind: ExcuseKind::OldMessages,
         covers: &[Anomaly],
-        when: "A queue began with a message that this run had not sent, and then delivered some that it had. Or a watch began with such a value. Or a read did, and the nodes write to an old file outside their data. Or every read of `bank` had the same wrong total.",
+        when: "A queue or a watch began with a value that this run had not sent. Or a read did, and the nodes write to an old file outside their data. Or every read of `bank` had the same wrong total.",
         effect: Effect::Gap(GapKind::OldData),
         applies: |it| it.doubt(DoubtKind::OldMessages),
     },
@@ -271,7 +216,7 @@ static EXCUSES: [Excuse; 30] = [
     Excuse {
         kind: ExcuseKind::NotConfirmed,
         covers: ANY_FAILURE,
-        when: "Restarts use files outside the image that changed during the recording, or the last image fails too. Or a restart failed without an anomaly and did not fail again, or its confirmation was interrupted.",
+        when: "Restarts use files outside the image that changed during the recording, or the last image fails too. Or the failure of a restart was not repeated: it had no anomaly, was interrupted, or is not the stored one.",
         effect: NO_CRASH_STATE,
         applies: |it| {
             it.doubt(DoubtKind::DoubtfulImage)
@@ -281,21 +226,14 @@ static EXCUSES: [Excuse; 30] = [
     Excuse {
         kind: ExcuseKind::DiskConflict,
         covers: ANY_FAILURE,
-        when: "A process was given a node's data, but ran outside its simulated disk. Or a command that may have been changing that data died with the disk, or failed during a disk fault.",
+        when: "A process used a node's data outside its simulated disk, or a disk fault interrupted a command that may have been changing it. A daemon that died with the disk covers all but anomalies.",
         effect: Effect::Gap(GapKind::DiskConflict),
         applies: |it| {
-            disk_conflict(it.run, DiskConflictKind::OutsideDisk)
-                .or_else(|| disk_conflict(it.run, DiskConflictKind::CommandInterrupted))
+            let mut conflicts = it.run.disk_conflicts.iter();
+            let conflict =
+                conflicts.find(|one| one.kind != DiskConflictKind::DaemonKilled || it.class != Anomaly);
+            conflict.map(|one| one.message.clone())
         },
-    },
-    Excuse {
-        kind: ExcuseKind::DaemonKilled,
-        covers: &[
-            Crash, Output, NotReady, Probe, FinalReads, LastWrite, Degraded, Outage, Divergence,
-        ],
-        when: "A process that a command had left running died with a simulated disk.",
-        effect: Effect::Gap(GapKind::DiskConflict),
-        applies: |it| disk_conflict(it.run, DiskConflictKind::DaemonKilled),
     },
     Excuse {
         kind: ExcuseKind::DriverSilent,
@@ -325,200 +263,30 @@ static EXCUSES: [Excuse; 30] = [
         },
     },
     Excuse {
-        kind: ExcuseKind::LostQuorum,
-        covers: &[NotReady, Probe, FinalReads, LastWrite],
-        when: "A simulated node lost its disk while every quorum needed it.",
-        effect: NOT_SHOWN,
-        applies: |it| it.run.lost_quorum.clone(),
-    },
-    Excuse {
-        kind: ExcuseKind::Unreadable,
-        covers: &[FinalReads, LastWrite, Degraded],
-        when: "The response to an attempt could not be interpreted.",
-        effect: Effect::Gap(GapKind::UnreadableResponses),
-        applies: |it| {
-            let is_unreadable = it.attempts.iter().any(|one| one.ending == Ending::Unreadable);
-            reason(is_unreadable, "a response could not be interpreted")
-        },
-    },
-    Excuse {
-        kind: ExcuseKind::ExpiredLogin,
-        covers: &[NotReady, Probe, FinalReads, LastWrite, Degraded, Outage],
-        when: "Requests use `from_setup`, and a node has denied them, or rejected all of one kind since a restart or to the end, without a server error.",
-        effect: NOT_SHOWN,
-        applies: |it| {
-            // The last attempt at a node may have lost its response.
-            let is_rejected = |last: &Exchange| {
-                let mut own = it.attempts.iter().filter(|one| one.node == last.node);
-                !last.is_server_error() && own.any(|one| one.has_response() && !one.is_server_error())
-            };
-            it.doubt(DoubtKind::ExpiredLogin)
-                .filter(|_| it.own_attempts().all(is_rejected))
-        },
-    },
-    Excuse {
-        kind: ExcuseKind::Refused,
-        covers: &[Probe, FinalReads, LastWrite, Degraded, Outage],
-        when: "A node throttled the client or denied its login, as with HTTP's 429, 401 or 403, and there is no lasting error.",
-        effect: NOT_SHOWN,
-        applies: |it| {
-            let requests = &it.run.requests;
-            let is_refused = match it.failure {
-                Some(Failure::Outage { outage, .. }) => requests.of(Stage::Main).any(|one| {
-                    one.is_refused && one.last_at >= outage.at && one.first_at <= outage.at + outage.lasted_ns
-                }),
-                // The last attempt at a node may have lost its response.
-                _ => it.own_attempts().any(|last| {
-                    let mut own = it.attempts.iter().filter(|one| one.node == last.node);
-                    !last.is_server_error() && own.any(|one| one.is_refused)
-                }),
-            };
-            reason(
-                is_refused && it.lasting_errors().next().is_none(),
-                "a quota may be used up, or a token may have expired. Lower --rate, or get a token with `login` under [client]",
-            )
-        },
-    },
-    Excuse {
-        kind: ExcuseKind::MayBeFollower,
-        covers: &[Probe],
-        when: "Healthy followers reject requests, another node serves, and this node's error may be a rejection.",
-        effect: NOT_SHOWN,
-        applies: |it| {
-            reason(
-                it.run.requests.may_be_follower(it.node?),
-                "that may be a rejection, but no healthy follower gave it. If it is normal, let `fail` under [client] match both; \
-                 a driver should set `responded`",
-            )
-        },
-    },
-    Excuse {
-        kind: ExcuseKind::BlockingRead,
-        covers: &[FinalReads],
-        when: "A final dequeue may have waited for a message: it is not known to have got a prompt response.",
-        effect: NOT_SHOWN,
-        applies: |it| {
-            reason(
-                it.run.test.reads_may_block && !it.all_attempts(|one| one.has_response() && one.is_prompt()),
-                "if a dequeue waits for a message, shorten that wait or raise --request-timeout",
-            )
-        },
-    },
-    Excuse {
-        kind: ExcuseKind::SameWhenHealthy,
-        covers: &[Probe, FinalReads],
-        when: "The healthy cluster gave the same rejection, and some node still serves.",
-        effect: NOT_SHOWN,
-        applies: |it| {
-            let requests = &it.run.requests;
-            // A cluster in which every node says "not the leader" has not recovered.
-            let has_controls =
-                it.class == FinalReads && (requests.followers_reject || !it.run.test.reads_may_block);
-            let stage = if has_controls {
-                Stage::Control
-            } else {
-                Stage::Recovery
-            };
-            let healthy = requests
-                .of(Stage::Healthy)
-                .filter(|one| it.class != Probe || one.f.is_none());
-            // Followers that reject only writes do not explain a failed read.
-            let is_comparable = |one: &Exchange, other: &Exchange| {
-                requests.followers_reject || other.f.is_none() || one.is_same_request(other)
-            };
-            reason(
-                requests.successes(stage).next().is_some()
-                    && it.all_attempts(|one| {
-                        healthy
-                            .clone()
-                            .any(|other| is_comparable(one, other) && one.repeats(other))
-                    }),
-                "the cluster gave the same error before any fault",
-            )
-        },
-    },
-    Excuse {
-        kind: ExcuseKind::NeverWorked,
-        covers: &[FinalReads],
-        when: "The same request was tried in the main phase, and never succeeded at those nodes.",
-        effect: NOT_SHOWN,
-        applies: |it| {
-            let requests = &it.run.requests;
-            let never_worked = |read: &Exchange| {
-                let mut same = requests
-                    .earlier()
-                    .filter(|one| one.node == read.node && one.is_same_request(read));
-                same.clone().next().is_some() && same.all(|one| one.ending != Ending::Ok)
-            };
-            reason(
-                it.all_attempts(never_worked),
-                "that request never succeeded there before either",
-            )
-        },
-    },
-    Excuse {
-        kind: ExcuseKind::LeaderReads,
-        covers: &[FinalReads],
-        when: "All but one of the nodes that serve clients reject the request, and they never all served it at the same time.",
-        effect: NOT_SHOWN,
-        applies: |it| {
-            let (requests, backends) = (&it.run.requests, &it.run.test.backends);
-            let recipient = |one: &Exchange| {
-                if backends.contains(&one.node) {
-                    one.responder
-                } else {
-                    Some(one.node)
-                }
-            };
-            let rejecting = BTreeSet::from_iter(it.last_attempts().filter_map(recipient));
-            reason(
-                rejecting.union(backends).count() + 1 == usize::from(it.run.test.nodes)
-                    && it.all_attempts(|one| {
-                        one.is_likely_rejection() && !requests.was_served_everywhere(one)
-                    }),
-                "only the leader may serve that request, and no follower rejected it before the first fault",
-            )
-        },
-    },
-    Excuse {
         kind: ExcuseKind::DamagedData,
-        covers: &[LastWrite, Degraded],
-        when: "A fault damaged a node's data.",
+        covers: &[NotReady, Probe, FinalReads, LastWrite, Degraded],
+        when: "A simulated node lost its disk while every quorum needed it. Any other damaged node covers only the last write and degraded service.",
         effect: NOT_SHOWN,
         applies: |it| {
-            let nodes = Some(&it.run.damaged).filter(|nodes| !nodes.is_empty())?;
-            Some(format!(
-                "the damaged data of {} may explain that",
-                list_nodes(nodes)
-            ))
+            let nodes = &it.run.damaged;
+            let text = format!("the damaged data of {} may explain that", list_nodes(nodes));
+            let needs_all = matches!(it.class, LastWrite | Degraded) && !nodes.is_empty();
+            it.run.lost_quorum.clone().or(reason(needs_all, &text))
         },
     },
     Excuse {
-        kind: ExcuseKind::NodeNotTried,
-        covers: &[LastWrite],
-        when: "No attempt ended at some node, which may be the leader.",
+        kind: ExcuseKind::Rejected,
+        covers: &[NotReady, Probe, FinalReads, LastWrite, Degraded, Outage],
+        when: "A node gave a rejection that healthy followers had not given, and there is no lasting error. For a node that is not ready and for an outage, that takes throttling or a login that may have ended.",
         effect: NOT_SHOWN,
-        applies: |it| {
-            let node = nodes_of(it.run).find(|node| it.attempts.iter().all(|one| one.node != *node))?;
-            Some(format!("the time was too short for an attempt at {node}"))
-        },
+        applies: deadlines::rejected,
     },
     Excuse {
-        kind: ExcuseKind::LegalRejection,
-        covers: &[LastWrite],
-        when: "A precondition failed, or an operation of your own workload definitely failed or got a status from 400 to 499. In a run without faults, 404 counts for any workload.",
+        kind: ExcuseKind::NeverServed,
+        covers: &[Probe, FinalReads],
+        when: "The failing nodes may be followers while another node serves, gave the same error before the faults, or never served that request.",
         effect: NOT_SHOWN,
-        applies: |it| {
-            let is_legal = |one: &Exchange| {
-                let is_own = it.run.test.has_own_operations;
-                // The stock may be sold out, or the keys may have outrun the rows that `setup` created.
-                let is_exhausted = one.status().is_some_and(|status| {
-                    is_own && status / 100 == 4 || status == 404 && it.run.coverage.faults.is_empty()
-                });
-                one.ending == Ending::Mismatch || one.ending == Ending::Fail && is_own || is_exhausted
-            };
-            reason(it.last_attempts().any(is_legal), "that may be a legal response")
-        },
+        applies: deadlines::never_served,
     },
     Excuse {
         kind: ExcuseKind::OutageNotProven,
@@ -572,54 +340,37 @@ static EXCUSES: [Excuse; 30] = [
         },
     },
     Excuse {
-        kind: ExcuseKind::PartlyRecovered,
-        covers: &[Degraded],
-        when: "Some of the requests succeeded, timed out or got a temporary error, or many had failed earlier too.",
+        kind: ExcuseKind::Inconclusive,
+        covers: &[FinalReads, LastWrite, Degraded],
+        when: "A dequeue may have waited for a message, or no last write ended at some node. Or a degraded request sometimes succeeded, timed out, got a temporary error, or had often failed before.",
         effect: NOT_SHOWN,
-        applies: |it| {
-            let is_total = matches!(
-                it.failure,
-                Some(Failure::Degraded {
-                    served: 0,
-                    earlier_percent: RELIABLE_PERCENT..,
-                    ..
-                })
-            );
-            let is_lasting = |one: &&Exchange| one.contact == Contact::Responded && one.is_prompt();
-            reason(
-                !is_total || !it.attempts.iter().all(is_lasting),
-                "it may be slow to recover, or limit its rate",
-            )
-        },
+        applies: deadlines::inconclusive,
     },
 ];
 
 /// The manual's families of consecutive rules: the first rule of each, its name, and what its rules have in common.
 #[rustfmt::skip]
 const FAMILIES: [(ExcuseKind, &str, &str); 5] = [
-    (ExcuseKind::LostStore, "Incidents", "The test went on after the failure; no other family covers these."),
+    (ExcuseKind::MayCrash, "Incidents", "The test went on after the failure."),
     (ExcuseKind::SafetyOnly, "Out of scope", "The harness or its machine failed, or the property is not checked."),
     (ExcuseKind::WrongModel, "Wrong assumptions", "The system file may not describe the system or its initial data."),
     (ExcuseKind::IncompleteImage, "Side effects", "The test's own images, disks, driver or faults may have caused the failure."),
-    (ExcuseKind::Unreadable, "Weak evidence", "A deadline was missed, but a correct system could have responded in the same way."),
+    (ExcuseKind::Rejected, "Weak evidence", "A deadline was missed, but a correct system could have responded in the same way."),
 ];
-
-fn disk_conflict(run: &Observations, kind: DiskConflictKind) -> Option<String> {
-    let conflict = run.disk_conflicts.iter().find(|one| one.kind == kind)?;
-    Some(conflict.message.clone())
-}
 
 /// The rule that excuses a failure, with its explanation.
 pub(crate) fn find_excuse(suspect: &Suspect<'_>) -> Option<(&'static Excuse, String)> {
-    let table: &[Excuse] = match suspect.incident {
-        Some(_) => &INCIDENT_EXCUSES,
-        None => &EXCUSES,
+    let explain = |rule: &Excuse| match suspect.incident {
+        Some(incident) => {
+            excuse_incident(incident, suspect.class).and_then(|(kind, text)| reason(kind == rule.kind, text))
+        }
+        None => (rule.applies)(suspect),
     };
-    let enabled = table
+    let enabled = EXCUSES
         .iter()
         .filter(|rule| suspect.run.disabled_excuse != Some(rule.kind));
     let mut rules = enabled.filter(|rule| rule.covers.contains(&suspect.class));
-    rules.find_map(|rule| Some((rule, (rule.applies)(suspect)?)))
+    rules.find_map(|rule| Some((rule, explain(rule)?)))
 }
 
 impl Incident {
@@ -637,12 +388,12 @@ impl Incident {
 
 /// The names of all rules, in their order of precedence.
 pub fn excuse_kinds() -> impl Iterator<Item = ExcuseKind> {
-    INCIDENT_EXCUSES.iter().chain(&EXCUSES).map(|rule| rule.kind)
+    EXCUSES.iter().map(|rule| rule.kind)
 }
 
 /// The excuses as a Markdown table, and the requirements as a list.
 pub fn describe_rules() -> [String; 2] {
-    let excuses = INCIDENT_EXCUSES.iter().chain(&EXCUSES).map(|rule| {
+    let excuses = EXCUSES.iter().map(|rule| {
         let covers = match rule.covers == ANY_FAILURE {
             true => "any failure".to_owned(),
             false => Vec::from_iter(rule.covers.iter().map(|class| class.name())).join(", "),
@@ -651,7 +402,7 @@ pub fn describe_rules() -> [String; 2] {
             Effect::Ignored => "ignored",
             Effect::Allowed => "allowed",
             Effect::Gap(_) | Effect::UnknownLiveness => "unknown",
-            Effect::HarnessError | Effect::RecordedHarnessError => "harness error",
+            Effect::HarnessError => "harness error",
         };
         let name = serde_json::json!(rule.kind).to_string().replace('"', "`");
         let family = FAMILIES.iter().find(|family| family.0 == rule.kind);

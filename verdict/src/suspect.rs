@@ -6,7 +6,7 @@ use perjury_workloads::{Anomaly, AnomalyKind};
 
 use crate::data::REPLICA_STATE;
 use crate::failure::Failure;
-use crate::incident::{Circumstance, DoubtKind, Incident};
+use crate::incident::{DoubtKind, Incident};
 use crate::observations::Observations;
 use crate::record::SystemFailureKind;
 use crate::requests::{Contact, Ending, Exchange, Requests, Stage};
@@ -134,15 +134,6 @@ impl<'a> Suspect<'a> {
             attempts,
             ..Suspect::new(run, class)
         }
-    }
-
-    /// Whether it is an incident with this circumstance.
-    pub fn happened(&self, circumstance: Circumstance) -> bool {
-        self.incident.is_some_and(|one| one.circumstance == circumstance)
-    }
-
-    pub fn is_memory_fault(&self) -> bool {
-        self.incident.is_some_and(|one| one.is_memory_fault)
     }
 
     /// The message of the run's doubt of this kind, if it has one.

@@ -58,6 +58,10 @@ pub trait Rounds {
     /// If a result was not the expected one, which ends the test.
     fn opening_call(&mut self, is_late: bool, rng: &mut ChaCha8Rng) -> Result<Option<Call>, String>;
 
+    /// The next call that shows the effects of updates after the faults, once the last one has completed. After `None`, such a
+    /// closing begins again.
+    fn closing_call(&mut self, rng: &mut ChaCha8Rng) -> Option<Call>;
+
     /// Calls for at most this many clients. There are none while all objects are busy.
     fn round(&mut self, clients: usize, now_ns: u64, has_fault: bool, rng: &mut ChaCha8Rng) -> Vec<Call>;
 

@@ -1,6 +1,7 @@
 //! Calls an operation on an object that was prepared for it, and reads its effect back.
 //!
 //! An acknowledgement alone shows little: a store may drop every write, and may reject a delete only because its key is absent.
+//! The exam of a test and `perjury try` both use this.
 
 use perjury_core::history::access::elements_of;
 use perjury_core::{Function, Key, Value};
@@ -16,10 +17,12 @@ const MAX_SETTLING: u64 = 20;
 
 /// The part that a call has in an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub enum Step {
+    /// A call that the operation needs first.
     Prepare,
     /// The operation under test.
     Call,
+    /// A read of its effect.
     Read,
 }
 
@@ -36,16 +39,18 @@ enum Expected {
 
 /// What follows from the result of a call.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Progress {
+pub enum Progress {
+    /// The attempt has more calls.
     Continues,
     /// A read did not show the effect.
     Missed,
+    /// The attempt has shown the effect.
     Passed,
 }
 
 /// The attempts at one operation. Only one has a call in flight, so that no other update hides its effect.
 #[derive(Debug, Default)]
-pub(crate) struct EffectCheck {
+pub struct EffectCheck {
     /// The remaining calls of the current attempt, the next one last.
     calls: Vec<(Step, Call)>,
     expected: Expected,
@@ -62,7 +67,7 @@ pub(crate) struct EffectCheck {
 }
 
 /// The function of the workload's call that an attempt at `f` begins with. Some need `read` to show anything.
-pub(crate) fn source_of(f: &str, has_reads: bool) -> Option<&str> {
+pub fn source_of(f: &str, has_reads: bool) -> Option<&str> {
     match f {
         "write" | "add" | "append" | "increment" if has_reads => Some(f),
         "txn" | "enqueue" => Some(f),

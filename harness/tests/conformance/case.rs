@@ -444,6 +444,10 @@ impl Case {
                 case.habits.insert(habit);
             }
         }
+        if case.has(Habit::RunningService) {
+            case.target = 1;
+            case.habits.insert(Habit::SingleNode);
+        }
         if may_be_reserved {
             load::with_bug_of_option(case)
         } else {
@@ -545,6 +549,23 @@ impl Case {
                 self.has(ClientsLogIn) && reads_keys && !self.has(PublicReads) && !is(&[Rows])
             }
             Quota => is_http && is_legal,
+            RunningService => {
+                is_http
+                    && is(&[Register, Cas, Delete, Append, Set, Counter, Guests, Inventory])
+                    && matches!(self.fault, Fault::None | Fault::LostResponse)
+                    && !self.has_leader()
+                    && !self.lags()
+                    && !self.has_any(&[
+                        Elections,
+                        DataChecks,
+                        CountOverridden,
+                        SlowStart,
+                        UnreadyAtFirst,
+                        DefaultKeys,
+                    ])
+                    && !self.is(Bug::NoReplication)
+                    && self.ending != Ending::Hunt
+            }
             Pages => is_http && is_legal && is(&[Append, Set]),
             DefaultKeys => is(&[Register, Cas]) && !self.lags() && self.ending != Ending::Hunt,
             FixedKeys | LimitedRoom => self.has(DefaultKeys) && is_legal && !self.has(FixedKeys),
@@ -571,6 +592,20 @@ impl Case {
 
     pub fn breakage(&self) -> Option<Breakage> {
         self.is(Bug::StopsServing).then(|| Breakage::generate(self))
+    }
+
+    /// Whether the store refuses its writes after a restart, instead of failing them with a server error.
+    pub fn rejects_writes_for_good(&self) -> bool {
+        self.is(Bug::NoWritesAfterRestart) && self.seed.is_multiple_of(3)
+    }
+
+    /// Whether a driver follows redirects without naming the node. A leader that fails until the next election then looks
+    /// like a legal outage.
+    pub fn hides_broken_node(&self) -> bool {
+        self.breakage().is_some_and(|breakage| !breakage.is_everywhere)
+            && self.uses_driver
+            && self.has(Habit::Elections)
+            && self.has(Habit::RedirectingFollowers)
     }
 
     pub fn nodes(&self) -> usize {
@@ -673,6 +708,8 @@ impl Case {
             || (self.workload == Workload::Queue && self.is(Bug::LostWrite) && self.fault != None)
             // A model's update may be rejected in any state.
             || (self.workload.has_model() && self.is(Bug::NoWritesAfterRestart))
+            // A quota looks the same.
+            || self.rejects_writes_for_good()
             // The main phase may end before a resend is accepted.
             || (self.is(Bug::ForgetsRequestIds) && self.has(Habit::ReadOnlyAfterRestart))
             // A limit or the load may explain these.

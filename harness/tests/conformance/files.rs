@@ -5,7 +5,7 @@ use std::io;
 use serde_json::{Value, json};
 
 use crate::conformance::case::{Bug, Case, Ending, Fault, Workload};
-use crate::conformance::folder::Folder;
+use crate::conformance::folder::{Folder, Mode};
 use crate::conformance::habit::Habit;
 use crate::conformance::known;
 use crate::conformance::load::Load;
@@ -17,14 +17,24 @@ pub const NODES: usize = 3;
 /// The line that a hint offers for a violation which depends on how responses are read.
 pub const FORMS_ARE_NORMAL: &str = "compare_responses = false";
 
+/// The address of a running service in the simulated network.
+const SERVICE: &str = "127.0.0.1:19000";
+
 /// Writes the files into the case's folder, and returns Perjury's command line.
-pub fn write(case: &Case, folder: &Folder) -> io::Result<String> {
+pub fn write(case: &Case, folder: &mut Folder) -> io::Result<String> {
     let program = |role| folder.program(role, case.seed);
-    let tables = [
+    let mut tables = [
         node_tables(case, &format!("{} '{}'", program(NODE)?, folder.path().display())),
         own_tables(case, &program(CRASH)?, &program(CHECKER)?),
         client_table(case, &program(DRIVER)?),
     ];
+    if case.has(Habit::RunningService) && folder.mode == Mode::Simulated {
+        let (seed, path) = (case.seed.to_string(), folder.path().display().to_string());
+        let arguments = [NODE, &seed, &path, "n1", SERVICE, &path, &path, SERVICE];
+        folder.service = Some(arguments.map(str::to_owned).into());
+        tables[0].clear();
+        tables[2] += &entry("url", &format!("http://{SERVICE}"));
+    }
     folder.write("store.toml", tables.concat())?;
 
     let (workload, seed, limit_ms) = (case.workload.definition().0, case.seed, case.recovery_limit_ms());

@@ -40,6 +40,8 @@ pub struct Folder {
     directory: TempDir,
     /// See [`Simulation::slowdown`].
     pub slowdown: u32,
+    /// See [`Simulation::service`].
+    pub service: Option<Vec<String>>,
     /// The latest run, if it was simulated.
     pub simulated_run: Option<StoredRun>,
 }
@@ -54,6 +56,7 @@ impl Folder {
             mode,
             directory,
             slowdown: 1,
+            service: None,
             simulated_run: None,
         })
     }
@@ -104,6 +107,7 @@ impl Folder {
         let simulation = Simulation {
             interrupt_after,
             slowdown: self.slowdown,
+            service: self.service.clone(),
             report_period: REPORT_PERIOD,
             ..Simulation::new(
                 self.path(),

@@ -99,10 +99,12 @@ pub enum Habit {
     ClientsLogIn,
     /// A read without a valid token finds nothing.
     GuestsSeeNothing,
-    /// Every request gets 429 after a while.
+    /// Every request gets 429, 402 or 400 after a while.
     Quota,
     /// A list has its first few elements, and a link to the next page.
     Pages,
+    /// The file has no `[node]`, and the store is already running. Only a simulation has this.
+    RunningService,
     /// There is no `--keys`, so registers get fresh keys.
     DefaultKeys,
     /// Only the workload's own keys can be written, and the file does not say so.
@@ -211,6 +213,7 @@ pub const WEB_HABITS: &[(Habit, u64)] = &[
     (Habit::GuestsSeeNothing, 70),
     (Habit::Quota, 6),
     (Habit::Pages, 20),
+    (Habit::RunningService, 60),
 ];
 
 /// These need several nodes.

@@ -139,7 +139,8 @@ fn repeats_exactly() -> Result<(), Failed> {
     for case in cases.take(12) {
         let run = || {
             let mut folder = Folder::new(Mode::Simulated, "repeated")?;
-            folder.run(&files::write(&case, &folder)?)?;
+            let line = files::write(&case, &mut folder)?;
+            folder.run(&line)?;
             let names = ["history.jsonl", "observations.json"];
             let stored = names.map(|name| folder.read(format!("{RUNS}/latest/{name}")));
             io::Result::Ok(stored.map(|text| text.replace(&*folder.path().to_string_lossy(), "")))

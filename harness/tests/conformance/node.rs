@@ -5,11 +5,12 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use perjury_runtime::Instant;
 use perjury_runtime::thread::{self, sleep};
+use regex::Regex;
 use serde_json::{Value, json};
 
 use crate::conformance::breakage::Symptom;
@@ -35,6 +36,9 @@ const QUOTA_TIME: Duration = Duration::from_secs(2);
 const PAGE_LENGTH: usize = 4;
 
 const LARGE_REQUEST_BYTES: usize = 1024;
+
+/// The digits by which the keys of a run at a running service differ from those of another.
+static RUN_ID: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9]{9}").expect("a valid pattern"));
 
 /// A shared file with a byte for each restart.
 const RESTARTS: &str = "restarts";
@@ -226,7 +230,9 @@ impl Node {
         );
         let (status, mut body) = match is_operation {
             true if has(Habit::Quota) && self.started.elapsed() > QUOTA_TIME => {
-                error(429, "the quota is used up")
+                // The file may declare that 400 means a missing key.
+                let statuses = [429, 402, if has(Habit::MissingIs400) { 429 } else { 400 }];
+                error(statuses[self.case.seed as usize % 3], "the quota is used up")
             }
             true if is_guest && has(Habit::GuestsSeeNothing) && request.is_read() => {
                 let versions = Versions {
@@ -287,6 +293,10 @@ impl Node {
             false => text.to_owned(),
         };
         let mut request = parse_request(&stored(path), &stored(body));
+        if self.case.has(Habit::RunningService) {
+            // The witnesses name keys as the history does.
+            request.key = RUN_ID.replace(&request.key, "").into_owned();
+        }
         request.id = query.strip_prefix("id=").map(str::to_owned);
         request.aborts = query.starts_with("abort");
         request.avoids_bug = self.case.bug_needs.is_some_and(|option| match option {

@@ -8,7 +8,7 @@ use perjury_results::RunFolder;
 use perjury_runner::Phase;
 use serde_json::Value;
 
-use crate::conformance::case::{Case, Ending, MODEL_OPENING_MS, Workload};
+use crate::conformance::case::{Bug, Case, Ending, MODEL_OPENING_MS, Workload};
 use crate::conformance::files;
 use crate::conformance::folder::{Folder, Mode, OUTPUT, RUNS};
 use crate::conformance::habit::Habit;
@@ -38,7 +38,8 @@ impl Scenario for Case {
             Ending::Interrupt { after_ms } => Some(Duration::from_millis(after_ms)),
             _ => None,
         };
-        let exit_code = folder.run_until(&files::write(self, &folder)?, interrupt_after)?;
+        let line = files::write(self, &mut folder)?;
+        let exit_code = folder.run_until(&line, interrupt_after)?;
 
         let runs = stored_runs(folder.path());
         let latest = match &runs[..] {
@@ -54,6 +55,7 @@ impl Scenario for Case {
             .iter()
             .find(|witness| saw_nothing || history.contains(witness));
         let truth = match witness {
+            Some(_) if self.hides_broken_node() => Truth::Unproven,
             Some(_) => Truth::Violated,
             None if journal.is_triggered => Truth::Unproven,
             None => Truth::Legal,
@@ -73,7 +75,10 @@ impl Scenario for Case {
         let is_in_opening = truth != Truth::Legal && self.workload.has_model() && has_long_opening(&latest);
         let is_overloaded = self.has(Habit::Overloaded) && self.bug.is_some() && mode == Mode::Simulated;
         let is_plain = truth == Truth::Violated && self.has_plain_witnesses();
-        outcome.is_disturbed = is_in_opening || !is_plain && (self.is_disturbed() || is_overloaded);
+        // A correct queue with a message from an earlier run has the same history.
+        let may_be_old = self.is(Bug::PhantomValue) && history.begins_with_unsent_message();
+        outcome.is_disturbed =
+            is_in_opening || may_be_old || !is_plain && (self.is_disturbed() || is_overloaded);
         let is_cut_short = self.ending == Ending::Hunt && self.bug.is_some();
         outcome.mistake = match (truth, verdict) {
             _ if outcome.mistake.is_some() => outcome.mistake,

@@ -236,6 +236,13 @@ impl History {
         matches.get(step.count - 1).copied()
     }
 
+    /// Whether the first message that was dequeued had not been enqueued.
+    pub fn begins_with_unsent_message(&self) -> bool {
+        let named = |f: &'static str| self.operations.iter().filter(move |it| it.f == f);
+        let first = named("dequeue").find(|it| it.outcome == "ok" && !it.result.is_null());
+        first.is_some_and(|first| named("enqueue").all(|it| it.argument != first.result))
+    }
+
     /// Whether the clients observed a witness.
     pub fn contains(&self, witness: &Witness) -> bool {
         match witness {

@@ -67,7 +67,7 @@ fn a_store_may_fail_as_often_as_it_did_but_not_much_more() {
         }
         let worse = run(0, 75);
         let excused = worse.excused.first().map(|one| (one.excuse, one.is_unresolved));
-        assert_eq!(excused, Some((ExcuseKind::PartlyRecovered, true)), "seed {seed}");
+        assert_eq!(excused, Some((ExcuseKind::Inconclusive, true)), "seed {seed}");
     }
 }
 

@@ -178,7 +178,7 @@ fn a_store_with_few_slots_is_unknown_and_keeps_its_counterexample() {
     let summary = finished.summarize(&Default::default());
     assert_eq!(
         (summary.exit_code, summary.excused[0].excuse),
-        (2, ExcuseKind::SharedSlots)
+        (2, ExcuseKind::FixedKeys)
     );
     assert!(
         summary.excused[0]

@@ -134,7 +134,7 @@ fn control_run(sandbox: &Sandbox) {
     sandbox.edit("kv.py", r"(?m)^http.*", "import threading, time\nHandler.log_message = lambda *_: None\nthreading.Thread(target=http.server.HTTPServer(('127.0.0.1', int(sys.argv[1])), Handler).serve_forever, daemon=True).start()\ntime.sleep(3)\n{}['term']");
     sandbox.edit("kv.toml", r"\[node\]", "[hunt]\nskip = ['crash-states']\n[node]");
     sandbox.expect_match(
-        "hunt kv.toml -n pause --interval 500ms -t 4s --for 15 --jobs 1 --rate 50 -s 1",
+        "hunt kv.toml -n pause --interval 500ms -t 4s --for 30 --jobs 1 --rate 50 -s 1",
         1,
         &[
             "without faults",

@@ -104,7 +104,7 @@ fn rows() -> Vec<Test> {
         row("killed-reader-is-no-excuse", 1, None, "env.WRITES_ID = 1\n[fault.x]\ndo = '@read {{ data }}'"),
         row("killed-writer", 2, Some("disk-conflict"), "[fault.x]\ndo = '@half {{ data }}'"),
         row("killed-daemon", 0, None, "[fault.x]\ndo = '@daemon {{ data }}'\nundo = '@stop-daemon'"),
-        row("crash-after-a-killed-daemon", 2, Some("daemon-killed"), "setup = '@daemon {{ data }}'\n[fault.x]\ndo = 'touch saw-error'"),
+        row("crash-after-a-killed-daemon", 2, Some("disk-conflict"), "setup = '@daemon {{ data }}'\n[fault.x]\ndo = 'touch saw-error'"),
         row("unrelated-daemon", 0, None, "setup = '@helper'\n[fault.x]\ndo = 'true'\nundo = '@stop-daemon'"),
         row("outside-process", 2, Some("disk-conflict"), "env.WRITES_ID = 1\n[node.other]\ncount = 1\nstart = '@read {{ ledger[0].data }}'"),
         row("hidden-writer", 2, Some("disk-conflict"), "env.WRITES_ID = 1\n[node.other]\ncount = 1\nstart = '@create {{ shared }}/../ledger1'"),

@@ -95,6 +95,14 @@ fn outcomes() -> impl Iterator<Item = Test> {
             2,
             "or\\s+expire",
         ),
+        (
+            "one-old-write-lost",
+            LOG,
+            "",
+            "-n none --set mode=skips",
+            1,
+            "Crash: kill",
+        ),
         ("command", LOG, "", "-n copy", 0, "changing the data"),
         ("text-log", "wal.log", "", "-n none", 0, "image"),
         (

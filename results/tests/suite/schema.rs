@@ -180,7 +180,7 @@ fn the_schema_describes_what_is_written_and_nothing_else() {
         if let Some(recovery) = &mut verdict.recovery {
             recovery.nodes.insert(Node(9), None);
             recovery.evidence.insert(Node(1), RecoveryEvidence::Served);
-            recovery.accepted_write = true;
+            (recovery.accepted_write, recovery.is_write_unread) = (true, true);
         }
     });
     let mut plain = run(&Sample {

@@ -37,6 +37,7 @@ impl<'a> Readings<'a> {
             // An empty value in the place of a real one is the same response.
             let is_same = |other: &Group<'_>| {
                 group.form.meaning == Meaning::Nothing
+                    && other.form.f == group.form.f
                     && (&other.form.status, &other.form.body) == (&group.form.status, &group.form.body)
             };
             let with_value = groups

@@ -8,26 +8,22 @@ use super::*;
 const INCIDENT_CASES: [(Circumstance, ExcuseKind, [RunOutcome; 2]); 6] = {
     use RunOutcome::*;
     [
-        (
-            Circumstance::ServiceFault,
-            ExcuseKind::LostStore,
-            [Valid, Invalid],
-        ),
+        (Circumstance::ServiceFault, ExcuseKind::MayCrash, [Valid, Invalid]),
         (Circumstance::CrashingFault, ExcuseKind::MayCrash, [Valid, Valid]),
         (Circumstance::FixedKeys, ExcuseKind::FixedKeys, [Unknown, Unknown]),
         (
             Circumstance::StartedAlone,
-            ExcuseKind::StartedAlone,
+            ExcuseKind::RepeatedRestart,
             [Valid, Unknown],
         ),
         (
             Circumstance::DisturbedRestart,
-            ExcuseKind::DisturbedRestart,
+            ExcuseKind::RepeatedRestart,
             [Valid, Valid],
         ),
         (
             Circumstance::OtherRestart,
-            ExcuseKind::OtherRestart,
+            ExcuseKind::NotConfirmed,
             [Unknown, Unknown],
         ),
     ]
@@ -80,12 +76,12 @@ fn a_missed_deadline_with_server_errors_is_unresolved_if_its_excuse_is_weak() {
     assert_eq!(
         Vec::from_iter(unresolved.map(|case| case.0)),
         [
-            MayBeFollower,
-            SameWhenHealthy,
-            NeverWorked,
-            LeaderReads,
+            NeverServed,
+            NeverServed,
+            NeverServed,
+            NeverServed,
             Overload,
-            PartlyRecovered,
+            Inconclusive,
         ]
     );
 }

@@ -87,36 +87,38 @@ const CASES: &[(ExcuseKind, Change, Change)] = {
     use ExcuseKind::*;
     &[
         (SafetyOnly, probe, |run| run.test.is_safety_only = true),
-        (FullDisk, crash, |run| run.full_disk = Some("runs".to_owned())),
+        (HarnessFailed, crash, |run| {
+            run.full_disk = Some("runs".to_owned())
+        }),
         (DriverSilent, probe, |run| set_contact(run, Contact::DriverSilent)),
         (FaultNotUndone, divergence, |run| {
             run.unconfirmed_heals.push(String::new())
         }),
-        (LostQuorum, reads, |run| run.lost_quorum = Some(String::new())),
-        (Unreadable, reads, |run| {
+        (DamagedData, reads, |run| run.lost_quorum = Some(String::new())),
+        (Rejected, reads, |run| {
             add(run, Stage::FinalRead, 1, Ending::Unreadable)
         }),
-        (MayBeFollower, probe, |run| run.requests.followers_reject = true),
-        (BlockingRead, reads, |run| {
+        (NeverServed, probe, |run| run.requests.followers_reject = true),
+        (Inconclusive, reads, |run| {
             run.test.reads_may_block = true;
             set_contact(run, Contact::NotStated);
         }),
-        (SameWhenHealthy, reads, |run| {
+        (NeverServed, reads, |run| {
             add(run, Stage::Healthy, 2, Ending::Info);
             control(run);
         }),
-        (NeverWorked, reads, |run| fail(run, Stage::Main, 1)),
-        (LeaderReads, reads, |run| run.test.nodes = 3),
+        (NeverServed, reads, |run| fail(run, Stage::Main, 1)),
+        (NeverServed, reads, |run| run.test.nodes = 3),
         (DamagedData, write, |run| run.damaged = [Node(2)].into()),
-        (NodeNotTried, write, |run| run.test.nodes = 3),
-        (LegalRejection, write, |run| {
+        (Inconclusive, write, |run| run.test.nodes = 3),
+        (Rejected, write, |run| {
             add(run, Stage::LastWrite, 1, Ending::Mismatch)
         }),
         (OutageNotProven, outage, |run| run.is_outage_proven = false),
         (LargeValues, write, |run| run.test.value_size = 4_097),
         (Overload, reads, overload),
         (Overload, divergence, overload),
-        (PartlyRecovered, degraded, |run| set_contact(run, Contact::Busy)),
+        (Inconclusive, degraded, |run| set_contact(run, Contact::Busy)),
     ]
 };
 

@@ -4,18 +4,26 @@ use perjury_verdict::ExcuseKind;
 use serde_json::json;
 
 const UNCHANGED: &str = "\
-    lost-store may-crash fixed-keys started-alone disturbed-restart other-restart safety-only \
-    disk-failed full-disk needs-reboot wrong-model unusual-responses incomplete-image daemon-killed \
-    driver-silent fault-not-undone lost-quorum unreadable expired-login may-be-follower blocking-read \
-    same-when-healthy never-worked leader-reads damaged-data node-not-tried legal-rejection \
-    outage-not-proven large-values overload partly-recovered shared-slots old-messages";
+    late-exit safety-only unusual-responses old-messages incomplete-image driver-silent fault-not-undone \
+    outage-not-proven large-values overload";
 
 /// The rules that have taken over others, each with the names of those.
-const MERGED: [(&str, &str); 4] = [
+const MERGED: [(&str, &str); 12] = [
+    ("may-crash", "lost-store"),
     ("allowed-rejection", "absent-key full-store follower"),
+    ("repeated-restart", "started-alone disturbed-restart"),
+    ("harness-failed", "disk-failed full-disk needs-reboot"),
     ("wrong-model", "shared-objects"),
-    ("not-confirmed", "doubtful-image not-repeated"),
-    ("disk-conflict", "outside-disk command-interrupted"),
+    ("fixed-keys", "shared-slots"),
+    ("not-confirmed", "doubtful-image not-repeated other-restart"),
+    ("disk-conflict", "outside-disk command-interrupted daemon-killed"),
+    ("damaged-data", "lost-quorum"),
+    ("rejected", "unreadable expired-login refused legal-rejection"),
+    (
+        "never-served",
+        "may-be-follower same-when-healthy never-worked leader-reads",
+    ),
+    ("inconclusive", "blocking-read node-not-tried partly-recovered"),
 ];
 
 #[test]

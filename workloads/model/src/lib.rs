@@ -15,6 +15,7 @@
 
 mod budget;
 mod check;
+mod closing;
 mod explain;
 mod expression;
 mod misfits;

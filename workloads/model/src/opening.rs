@@ -17,7 +17,7 @@ use crate::objects::Objects;
 const UPDATES: usize = 64;
 const MIN_UPDATES: usize = 16;
 /// The most reads after an update.
-const MAX_READS: usize = 3;
+pub(crate) const MAX_READS: usize = 3;
 /// It ends after this many errors.
 const MAX_ERRORS: usize = 20;
 /// An error is the system's way to refuse a call if it takes the place of this many refusals.

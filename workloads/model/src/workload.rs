@@ -16,6 +16,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
+use crate::closing::Closing;
 use crate::model::{Definition, Model};
 use crate::objects::{Objects, Supply};
 use crate::opening::Opening;
@@ -38,6 +39,7 @@ pub struct ModelWorkload {
     objects: Objects,
     updates: Updates,
     opening: Option<Opening>,
+    closing: Option<Closing>,
     keys: usize,
     active: Vec<Active>,
     /// Since the opening, by operation: why none has succeeded, or `None` once one has.
@@ -60,6 +62,7 @@ impl ModelWorkload {
             updates: Updates::named(updates.map(|one| one.name.as_str())),
             objects: Objects::new(model, supply),
             opening: Some(Opening::default()),
+            closing: None,
             keys: keys.unwrap_or(KEYS).max(1),
             active: Vec::new(),
             obstacles: BTreeMap::new(),
@@ -165,6 +168,12 @@ impl Rounds for ModelWorkload {
         Ok(call)
     }
 
+    fn closing_call(&mut self, rng: &mut ChaCha8Rng) -> Option<Call> {
+        let call = self.closing.get_or_insert_default().next(&mut self.objects, rng);
+        self.closing.take_if(|_| call.is_none());
+        call
+    }
+
     fn round(&mut self, clients: usize, now_ns: u64, has_fault: bool, rng: &mut ChaCha8Rng) -> Vec<Call> {
         if let Some(create) = self.activate(now_ns) {
             return vec![create];
@@ -233,6 +242,8 @@ impl Workload for ModelWorkload {
     fn on_completed(&mut self, operation: &Operation) {
         if let Some(opening) = &mut self.opening {
             opening.on_completed(&self.objects, operation);
+        } else if let Some(closing) = &mut self.closing {
+            closing.on_completed(&self.objects, operation);
         } else if let Some(index) = self.objects.model.index_of(&operation.f)
             && self.obstacles.get(&index) != Some(&None)
         {

@@ -21,6 +21,9 @@ use crate::error::Result;
 const MAX_AGING: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// An image has to hold the oldest tenth of the writes, and at least this many. Fewer could all be in the part that it has.
+const MIN_OLDEST_WRITES: usize = 10;
+
 /// It is the same in every run with this cause.
 pub(super) const UNTRUSTED: &str = "the system does not recover from the last image, so its data may be elsewhere or expire; \
                          `--nemesis kill --target all` shows whether it survives a live crash";
@@ -79,8 +82,8 @@ fn first_part(attempt: &Attempt) -> History {
     history
 }
 
-/// Whether the first reads after a crash at `at_ns` found the older half of the writes. A system that responds too early loses
-/// the newest, whereas data that expires or that an image lacks includes the oldest.
+/// Whether the first reads after a crash at `at_ns` found the oldest writes. A bug may lose any write, whereas data that expires
+/// or that an image lacks includes the oldest.
 fn has_older_data(restarter: &Restarter<'_>, attempt: &Attempt, at_ns: u64) -> Result<bool> {
     let (run, mut history) = (&attempt.ran.finished, first_part(attempt));
     let earlier = history
@@ -103,10 +106,11 @@ fn has_older_data(restarter: &Restarter<'_>, attempt: &Attempt, at_ns: u64) -> R
     if writes.is_empty() || !has_read || needs_own_checker {
         return Ok(false);
     }
-    let middle = writes[writes.len() / 2].returned();
+    let count = (writes.len() / 10).max(MIN_OLDEST_WRITES).min(writes.len() / 2);
+    let oldest_end = writes[count].returned();
     for operation in earlier
         .iter_mut()
-        .filter(|operation| operation.returned() > middle)
+        .filter(|operation| operation.returned() > oldest_end)
     {
         *operation = prefix::without_result(operation);
     }

@@ -15,7 +15,7 @@ pub(super) struct Ledger {
 
 /// Whether the machine caused the failure, so that another try may have a verdict.
 pub(super) fn is_disturbance(excused: &Excused) -> bool {
-    matches!(excused.excuse, ExcuseKind::Overload | ExcuseKind::NeedsReboot)
+    matches!(excused.excuse, ExcuseKind::Overload | ExcuseKind::HarnessFailed)
 }
 
 impl Ledger {

@@ -86,6 +86,7 @@ impl ExternalCluster {
                 *error = HarnessError::new(HarnessErrorKind::StartFailed, self.secrets.redact(&mistake));
             }
         }
+        finished.test.has_lasting_login = self.system_file.clients.never_renews;
         let is_backend = |node: &Node| !self.serves_clients(*node);
         finished.test.backends = (1..=finished.test.nodes).map(Node).filter(is_backend).collect();
         for what in self.programs.failpoints.unreadable() {

@@ -142,6 +142,7 @@ impl Trial<'_, '_> {
                     write: "enqueue",
                     read: "dequeue",
                 });
+                self.examine("enqueue", "dequeue")?;
             }
         }
         Ok(())
@@ -175,6 +176,7 @@ impl Trial<'_, '_> {
                 "poll" => Marker::Value { write: append, read },
                 _ => Marker::Opaque(append),
             });
+            self.examine(read, read)?;
         }
         Ok(())
     }

@@ -6,6 +6,7 @@
 
 mod availability;
 mod deliveries;
+mod exam;
 mod faults;
 mod markers;
 mod messaging;
@@ -23,6 +24,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
+use perjury_core::quorum::Promise;
 use perjury_nemesis::Node;
 use perjury_runtime::{Instant, thread};
 use perjury_verdict::responses::SeenForm;
@@ -137,6 +139,8 @@ pub struct Trial<'a, 'o> {
     serving: Node,
     /// Requests to that node that timed out in a row.
     timeouts: u32,
+    /// The other nodes at which one has timed out. They get no more, since each would wait as long.
+    silent: BTreeSet<Node>,
     has_shown_log: bool,
     /// The number of leaders that the healthy cluster reported.
     leaders: usize,
@@ -185,6 +189,7 @@ impl<'a, 'o> Trial<'a, 'o> {
             tried: BTreeSet::new(),
             serving: Node(1),
             timeouts: 0,
+            silent: BTreeSet::new(),
             has_shown_log: false,
             leaders: 0,
             marker: None,
@@ -286,6 +291,13 @@ impl<'a, 'o> Trial<'a, 'o> {
         let mut tables = self.system_file.workloads.iter();
         tables.any(|table| table.operations.iter().any(|own| own == f))
             || self.system_file.modelled(f).is_some()
+    }
+
+    fn may_lag(&self) -> bool {
+        matches!(
+            self.system_file.promise,
+            Some(Promise::Sequential | Promise::Eventual)
+        )
     }
 
     fn start_timeout(&self) -> Duration {

@@ -1,8 +1,7 @@
 //! The part of `perjury try` that uses registers, lists, sets and counters.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use perjury_core::quorum::Promise;
 use perjury_nemesis::Node;
 use serde_json::{Value as Json, json};
 
@@ -82,24 +81,20 @@ impl Trial<'_, '_> {
 
     /// Writes on one node, and immediately reads on every node.
     fn try_stale_reads(&mut self) -> Result<()> {
-        let (mut stale, mut refused, mut silent, mut rounds) =
-            (Vec::new(), BTreeMap::new(), BTreeSet::new(), 0);
+        let (mut stale, mut refused, mut rounds) = (Vec::new(), BTreeMap::new(), 0);
+        self.silent.clear();
         for round in 0..ROUNDS {
             let value = json!(FIRST_VALUE + round);
             let mut writer = None;
             for node in [self.nodes[round as usize % self.nodes.len()], self.serving] {
-                if writer.is_none()
-                    && self
-                        .try_at(node, "write", &value, &mut refused, &mut silent)?
-                        .is_some()
-                {
+                if writer.is_none() && self.try_at(node, "write", &value, &mut refused)?.is_some() {
                     writer = Some(node);
                 }
             }
             let Some(writer) = writer else { continue };
             rounds += 1;
             for node in self.nodes.clone() {
-                let read = self.try_at(node, "read", &Json::Null, &mut refused, &mut silent)?;
+                let read = self.try_at(node, "read", &Json::Null, &mut refused)?;
                 if let Some(read) = read.filter(|read| *read != value) {
                     stale.push(format!(
                         "{node} returned {read} after {value} was written on {writer}"
@@ -108,12 +103,8 @@ impl Trial<'_, '_> {
             }
         }
         self.show_refusals(&refused)?;
-        let may_lag = matches!(
-            self.system_file.promise,
-            Some(Promise::Sequential | Promise::Eventual)
-        );
         match stale.first() {
-            Some(first) if may_lag => self.report.note(&format!("reads can be stale, which `promises` allows: {first}"))?,
+            Some(first) if self.may_lag() => self.report.note(&format!("reads can be stale, which `promises` allows: {first}"))?,
             Some(first) => self.report.mistake(&format!(
                 "stale reads in {rounds} rounds: {}; in the first, {first}\n\
                  hint: if the system claims linearizability, this is its bug, which `perjury test` will show. Otherwise use its \
@@ -127,15 +118,8 @@ impl Trial<'_, '_> {
     }
 
     /// Sends one request of a round. Records each node's first error, and skips nodes that have timed out before.
-    fn try_at(
-        &mut self,
-        node: Node,
-        f: &str,
-        value: &Json,
-        refused: &mut Refusals,
-        silent: &mut BTreeSet<Node>,
-    ) -> Result<Option<Json>> {
-        if silent.contains(&node) {
+    fn try_at(&mut self, node: Node, f: &str, value: &Json, refused: &mut Refusals) -> Result<Option<Json>> {
+        if self.silent.contains(&node) {
             return Ok(None);
         }
         match self.invoke(node, f, "try", value.clone())? {
@@ -144,7 +128,7 @@ impl Trial<'_, '_> {
                 .entry((node, f == "write"))
                 .or_insert((self.last.clone(), answer)),
         };
-        silent.extend(self.last.timed_out.then_some(node));
+        self.silent.extend(self.last.timed_out.then_some(node));
         Ok(None)
     }
 
@@ -208,6 +192,7 @@ impl Trial<'_, '_> {
         if lost.is_declined() {
             self.report
                 .ok("a compare-and-set with the wrong old value fails")?;
+            self.examine("cas", "read")?;
         } else if self.last.timed_out {
             self.report_failure("cas")?;
         } else if !lost.is_ok() {
@@ -247,7 +232,10 @@ impl Trial<'_, '_> {
         let read = self.read_until("read", "try-delete", &Json::Null, Json::is_null)?;
         self.show_exchange("`read` after it", &read)?;
         match read {
-            Answer::Ok(Json::Null) => Ok(self.report.ok("`delete` removes the key")?),
+            Answer::Ok(Json::Null) => {
+                self.report.ok("`delete` removes the key")?;
+                self.examine("delete", "read")
+            }
             _ => self.report_response("after `delete`, `read` must return no value", ""),
         }
     }
@@ -267,9 +255,9 @@ impl Trial<'_, '_> {
         self.show_exchange(&format!("`{read}` after it"), &seen)?;
         if seen == Answer::Ok(expected.clone()) {
             self.offer_marker(marker);
-            return Ok(self
-                .report
-                .ok(&format!("`{read}` returns the result of `{change}`"))?);
+            self.report
+                .ok(&format!("`{read}` returns the result of `{change}`"))?;
+            return self.examine(change, read);
         }
         let has_driver = self.system_file.clients.has_driver();
         if has_driver && self.cluster.workload() != workload {

@@ -1,5 +1,6 @@
 //! The part of `perjury try` that sends transactions.
 
+use perjury_core::Value;
 use serde_json::{Value as Json, json};
 
 use super::markers::Marker;
@@ -59,9 +60,18 @@ impl Trial<'_, '_> {
                 .iter()
                 .any(|quote| source.contains(&format!("{quote}{step}{quote}")));
             if trial.problem.is_none() {
-                works = true;
                 self.offer_marker(Marker::Transaction(step));
                 self.show_trial(step, trial)?;
+                if !std::mem::replace(&mut works, true) && step != "add" {
+                    self.examine_with("txn", "txn", |node| {
+                        let write = Value::from(vec![
+                            step.into(),
+                            (&*format!("try-txn-{node}")).into(),
+                            Value::Int(1),
+                        ]);
+                        (String::new(), vec![write].into())
+                    })?;
+                }
                 self.try_abort(step)?;
             } else if self.last.timed_out {
                 self.show_trial(step, trial)?;

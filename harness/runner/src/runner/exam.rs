@@ -2,7 +2,8 @@
 //!
 //! One success shows nothing about other nodes or requests, so each gets a series. The reads come first, and are in the history
 //! unless they may lag. The writes follow the last write, and are not. Neither are the requests at a node that seems to have
-//! stopped serving them, nor the last part, which reads back the effect of each kind of update.
+//! stopped serving them, nor the last part, which reads back the effect of each kind of update. Only a model's checker knows its
+//! effects, so it gets all these requests, and a [closing](super::rounds::Closing).
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -421,8 +422,10 @@ impl Runner {
 
     fn end_comparison(&mut self, out: &mut Vec<Action>) {
         self.end_all("unanswered", out);
-        if self.write_check.is_some() || self.has_lasting_failure() {
+        if self.has_lasting_failure() || self.write_check.is_some() && !self.has_closing() {
             return self.finish_test(out);
+        } else if self.write_check.is_some() {
+            return self.begin_closing(out);
         }
         self.write_check = Some(WriteCheck::new(self.now_ns));
         self.check_writes(out);

@@ -160,6 +160,12 @@ impl Runner {
                 .unreadable_without_fault
                 .insert(open.call.f.name().to_owned());
         }
+        if exchange.is_served() {
+            let needs_leader = self.followers_reject() || self.is_update(&open.call);
+            self.former_leaders.on_served(&exchange, f, needs_leader);
+        } else if self.is_undisturbed() && self.workload.blocks_ms(&open.call) == 0 {
+            self.former_leaders.on_failed(&exchange, f);
+        }
         if !exchange.is_served() {
             let failed = self.baseline.failed_calls.entry(f.to_owned()).or_default();
             failed.insert(asked, open.call.clone());

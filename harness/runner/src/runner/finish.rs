@@ -31,6 +31,9 @@ impl Runner {
             self.full_coverage()
         };
         coverage.reduced_load = self.load_fit.reduced();
+        if !is_short && self.restart.is_none() {
+            self.former_leaders.report(&mut self.seen.requests);
+        }
         let mut failovers = Coverage::default();
         let availability = self
             .watch

@@ -30,6 +30,7 @@ use crate::coverage::CoverageCounter;
 use crate::failover::FailoverWatch;
 use crate::faults::{FaultContext, FaultSchedule, HealResult};
 use crate::final_reads::FinalReads;
+use crate::former_leaders::FormerLeaders;
 use crate::fresh_keys::FreshKeys;
 use crate::fresh_keys::trial::Trial;
 use crate::leadership::Leadership;
@@ -48,6 +49,7 @@ use planned_load::PlannedLoad;
 use recovery::WriteCheck;
 use restart::Restart;
 pub use resume::Resume;
+use rounds::Closing;
 use stall::Stall;
 
 /// Pause before a heal that failed is tried again.
@@ -82,9 +84,11 @@ pub struct Runner {
     /// What the run has observed so far.
     pub(crate) seen: Observations,
     pub(crate) baseline: Baseline,
+    former_leaders: FormerLeaders,
     pub(crate) is_heal_incomplete: bool,
     pub(crate) write_check: Option<WriteCheck>,
     comparison: Option<Comparison>,
+    closing: Option<Closing>,
     pub(crate) faults: FaultSchedule,
     pub(crate) recorder: HistoryRecorder,
     pub(crate) counter: CoverageCounter,
@@ -167,9 +171,11 @@ impl Runner {
             is_start_held: false,
             seen: Observations::default(),
             baseline: Baseline::default(),
+            former_leaders: FormerLeaders::default(),
             is_heal_incomplete: false,
             write_check: None,
             comparison: None,
+            closing: None,
             pacing: Pacing::new(external, &plan),
             faults: FaultSchedule::new(plan, options.nodes, external),
             recorder,

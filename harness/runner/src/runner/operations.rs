@@ -46,7 +46,11 @@ impl Runner {
         let usual_ms =
             self.options.request_timeout_ms * if self.clients.retries { RETRIED_TIMEOUTS } else { 1 };
         let patience_ms = self.extend_timeout(usual_ms) + self.workload.blocks_ms(&call);
-        let is_compared_in_history = self.records_comparison(&call);
+        let is_recorded = match purpose {
+            Purpose::WriteCheck => self.has_closing(),
+            Purpose::Comparison => self.has_closing() || self.records_comparison(&call),
+            _ => true,
+        };
         let state = &mut self.clients[client];
         // A guarantee per session does not cover a client that moves to another node.
         let has_sessions = self.options.external.as_ref().is_some_and(|one| one.pins_clients);
@@ -54,10 +58,9 @@ impl Runner {
             state.retire_client(self.options.concurrency);
         }
         let deadline_ns = self.now_ns.saturating_add(patience_ms.saturating_mul(MS));
-        let operation = match purpose {
-            Purpose::WriteCheck => UNRECORDED,
-            Purpose::Comparison if !is_compared_in_history => UNRECORDED,
-            _ => self.recorder.invoke(self.now_ns, state.process, node, &call, out),
+        let operation = match is_recorded {
+            true => self.recorder.invoke(self.now_ns, state.process, node, &call, out),
+            false => UNRECORDED,
         };
         state.begin_operation(operation, call, node, self.now_ns..deadline_ns, purpose);
         if state.open.as_ref().is_some_and(|open| open.writes) {
@@ -145,19 +148,21 @@ impl Runner {
         if outcome == Outcome::Info {
             state.retire_client(self.options.concurrency);
         }
-        if open.purpose == Purpose::WriteCheck {
-            self.clients.idle.push_back(client);
-            return self.on_write_checked(&open, end);
-        }
-        if open.purpose == Purpose::Comparison {
+        if matches!(open.purpose, Purpose::WriteCheck | Purpose::Comparison) {
             if open.operation != UNRECORDED {
                 let operation = self
                     .recorder
                     .complete(self.now_ns, open.operation, end.clone(), out);
                 self.counter.on_completed(operation);
+                if self.workload.rounds().is_some() {
+                    self.workload.on_completed(operation);
+                }
             }
             self.clients.idle.push_back(client);
-            return self.on_compared(client, &open, end);
+            return match open.purpose {
+                Purpose::WriteCheck => self.on_write_checked(&open, end),
+                _ => self.on_compared(client, &open, end),
+            };
         }
         let (error, is_final) = (end.error.clone(), open.purpose == Purpose::FinalRead);
         let operation = self.recorder.complete(self.now_ns, open.operation, end, out);

@@ -72,8 +72,9 @@ impl Runner {
 
     fn planned_end_ns(&self) -> u64 {
         let options = &self.options;
-        let last_step = self.comparison.as_ref().map(|comparison| comparison.began_ns);
-        let last_step = last_step.or(self.write_check.as_ref().map(|check| check.began_ns));
+        let last_step = (self.closing.as_ref().map(|closing| closing.progress_ns))
+            .or(self.comparison.as_ref().map(|comparison| comparison.began_ns))
+            .or(self.write_check.as_ref().map(|check| check.began_ns));
         if let Some(began_ns) = last_step.filter(|_| self.phase == Phase::Final) {
             return began_ns.saturating_add(options.recovery_limit_ms * MS);
         }
@@ -314,7 +315,9 @@ impl Runner {
             self.finish_test(out);
             return;
         }
-        if self.comparison.is_some() {
+        if self.closing.is_some() {
+            self.continue_closing(out);
+        } else if self.comparison.is_some() {
             self.compare(out);
         } else if self.write_check.is_some() {
             self.check_writes(out);

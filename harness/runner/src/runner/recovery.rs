@@ -32,8 +32,8 @@ const DAMAGED_GRACE_MS: u64 = 5_000;
 /// How many of the workload's calls are generated to find a write.
 pub(super) const WRITE_CANDIDATES: usize = 64;
 
-/// The attempts to get one write accepted. They follow the final reads and are not part of the history, so they can neither
-/// overwrite a lost value nor repair a replica before it is read.
+/// The attempts to get one write accepted. They follow the final reads, so they can neither overwrite a lost value nor repair a
+/// replica before it is read. They are in the history only if the test has a closing.
 #[derive(Debug, Default)]
 pub(crate) struct WriteCheck {
     pub(crate) began_ns: u64,

@@ -1,9 +1,12 @@
-//! Drives a workload with [`Rounds`](perjury_workloads::Rounds): its opening before the main phase, and then its simultaneous calls.
+//! Drives a workload with [`Rounds`](perjury_workloads::Rounds): its opening, its simultaneous calls, and its closing.
 
-use perjury_core::Outcome;
+use std::collections::BTreeSet;
+
+use perjury_core::{Operation, Outcome};
 use perjury_nemesis::Node;
+use perjury_verdict::requests::Stage;
 use perjury_verdict::{Doubt, DoubtKind};
-use perjury_workloads::MAX_ROUND;
+use perjury_workloads::{Call, GapKind, MAX_ROUND};
 
 use super::Runner;
 use crate::clients::Purpose;
@@ -16,55 +19,73 @@ const OPENING_NS: u64 = 3_000 * MS;
 /// Its pause after an error. The cluster may still be starting.
 const ERROR_PAUSE_NS: u64 = 100 * MS;
 
+/// The part of the exam that a model gets: a closing that begins at each node.
+#[derive(Debug)]
+pub(super) struct Closing {
+    /// The last time at which no function was failing.
+    pub progress_ns: u64,
+    failing: BTreeSet<String>,
+    /// The nodes at which none has begun.
+    nodes: Vec<Node>,
+    is_under_way: bool,
+}
+
+fn is_served(operation: &Operation) -> bool {
+    operation.completion.outcome == Outcome::Ok || operation.precondition_failed()
+}
+
 impl Runner {
     /// Whether the start phase has got to the workload's opening.
     pub(crate) fn is_opening(&self) -> bool {
         self.phase == crate::Phase::Start && self.key_trial.is_none() && self.recorder.operations() > 0
     }
 
-    /// Makes the next call of the opening. It stays at a node that serves, since a difference between nodes is no fault of the model.
-    pub(crate) fn continue_opening(&mut self, out: &mut Vec<Action>) {
+    /// The node for the next of the calls that are made one at a time, if that is due. They stay at a node that serves, since a
+    /// difference between nodes is no fault of the model.
+    fn node_of_next_call(&mut self) -> Option<Node> {
+        let Some(last) = self.recorder.history().operations.last() else {
+            return Some(Node(1));
+        };
+        let interval_ns = if self.options.rate > 0.0 {
+            (1e9 / self.options.rate) as u64
+        } else {
+            0
+        };
+        let pause_ns = interval_ns.max(if is_served(last) { 0 } else { ERROR_PAUSE_NS });
+        let due_ns = last.invoked.time.saturating_add(pause_ns);
         if self.clients.busy() > 0 {
+            return None;
+        } else if self.now_ns < due_ns {
+            self.timers.set(due_ns, Timer::Final);
+            return None;
+        }
+        let name = last.completion.node.as_ref();
+        let node = name.and_then(|name| name.parse().ok()).unwrap_or(Node(1));
+        Some(if is_served(last) {
+            node
+        } else {
+            Node(node.0 % self.options.nodes + 1)
+        })
+    }
+
+    fn call_alone(&mut self, call: Call, node: Node, purpose: Purpose, out: &mut Vec<Action>) {
+        self.clients.idle.retain(|client| *client != 0);
+        self.invoke_at(0, call, node, purpose, out);
+    }
+
+    pub(crate) fn continue_opening(&mut self, out: &mut Vec<Action>) {
+        let Some(node) = self.node_of_next_call() else {
             return;
-        }
-        let (operations, mut node) = (&self.recorder.history().operations, Node(1));
-        if let Some(last) = operations.last() {
-            let is_served = last.completion.outcome == Outcome::Ok || last.precondition_failed();
-            let interval_ns = if self.options.rate > 0.0 {
-                (1e9 / self.options.rate) as u64
-            } else {
-                0
-            };
-            let due_ns =
-                last.invoked
-                    .time
-                    .saturating_add(interval_ns.max(if is_served { 0 } else { ERROR_PAUSE_NS }));
-            if self.now_ns < due_ns {
-                return self.timers.set(due_ns, Timer::Final);
-            }
-            node = last
-                .completion
-                .node
-                .as_ref()
-                .and_then(|name| name.parse().ok())
-                .unwrap_or(node);
-            if !is_served {
-                node = Node(node.0 % self.options.nodes + 1);
-            }
-        }
-        let is_late = operations
-            .first()
-            .is_some_and(|first| self.now_ns >= first.invoked.time + OPENING_NS);
+        };
+        let first = self.recorder.history().operations.first();
+        let is_late = first.is_some_and(|first| self.now_ns >= first.invoked.time + OPENING_NS);
         let rng = &mut self.clients[0].workload_rng;
         match self
             .workload
             .rounds()
             .map_or(Ok(None), |rounds| rounds.opening_call(is_late, rng))
         {
-            Ok(Some(call)) => {
-                self.clients.idle.retain(|client| *client != 0);
-                self.invoke_at(0, call, node, Purpose::Workload, out);
-            }
+            Ok(Some(call)) => self.call_alone(call, node, Purpose::Workload, out),
             Ok(None) => {
                 self.seen.responses.confirmed = self.recorder.operations();
                 self.begin_main(out);
@@ -74,6 +95,79 @@ impl Runner {
                 self.finish_test(out);
             }
         }
+    }
+
+    /// Whether the test ends with a closing. Its last writes are then in the history, since the closing may meet their objects.
+    pub(super) fn has_closing(&mut self) -> bool {
+        self.call_log.is_none() && self.restart.is_none() && self.workload.rounds().is_some()
+    }
+
+    pub(super) fn begin_closing(&mut self, out: &mut Vec<Action>) {
+        self.closing = Some(Closing {
+            progress_ns: self.now_ns,
+            failing: BTreeSet::new(),
+            nodes: self.serving_nodes(),
+            is_under_way: false,
+        });
+        self.clock.stalled_ns = 0;
+        self.continue_closing(out);
+    }
+
+    pub(super) fn continue_closing(&mut self, out: &mut Vec<Action>) {
+        if self.is_due() {
+            self.end_all("unanswered", out);
+            self.report_failed_closing();
+            return self.finish_test(out);
+        }
+        let Some(mut node) = self.node_of_next_call() else {
+            return;
+        };
+        let (Some(closing), Some(last)) = (&mut self.closing, self.recorder.history().operations.last())
+        else {
+            return;
+        };
+        if is_served(last) {
+            closing.failing.remove(last.f.name());
+        } else if closing.is_under_way {
+            closing.failing.insert(last.f.name().to_owned());
+        }
+        if closing.failing.is_empty() {
+            closing.progress_ns = self.now_ns;
+        }
+        let call = loop {
+            if !closing.is_under_way {
+                let Some(next) = closing.nodes.pop() else {
+                    return self.finish_test(out);
+                };
+                node = next;
+            }
+            let rng = &mut self.clients[0].workload_rng;
+            let call = self.workload.rounds().and_then(|rounds| rounds.closing_call(rng));
+            closing.is_under_way = call.is_some();
+            if let Some(call) = call {
+                break call;
+            }
+        };
+        self.call_alone(call, node, Purpose::Comparison, out);
+    }
+
+    fn report_failed_closing(&mut self) {
+        let failed = self
+            .seen
+            .requests
+            .of(Stage::Comparison)
+            .filter(|one| !one.is_served());
+        let last = failed.max_by_key(|one| one.last_at);
+        let kind = match last.is_some_and(|one| one.may_be_server_error()) {
+            true => GapKind::LastingErrors,
+            false => GapKind::RecoveryNotShown,
+        };
+        let cause = last.and_then(|one| Some(format!("{} failed with {}", one.f.as_ref()?, one.error)));
+        let message = format!(
+            "after the faults, the updates of the model could not all be made and read back: {}",
+            cause.as_deref().unwrap_or("raise --recovery-limit")
+        );
+        self.add_gap(kind, message);
     }
 
     /// Starts as many rounds as are due.

@@ -2,11 +2,18 @@
 
 use serde_json::{Value, json};
 
-use super::support::{argument, count, now_ms, one_node, sleep};
+use super::service::{example, serve};
+use super::support::{USAGE, argument, count, now_ms, one_node, sleep};
 use crate::conformance::scripted::{Call, Response, Scripted};
 
 tests! {
     []: the_last_updates_are_read_back,
+        the_updates_of_a_model_are_read_back,
+        each_update_of_a_model_has_to_succeed,
+        a_rejection_is_no_violation,
+        max_outage_makes_a_rejection_a_violation,
+        a_former_leader_has_to_serve_again,
+        try_reads_back_the_updates_of_each_node,
         most_deletes_have_to_succeed,
         a_delete_may_conflict_with_a_recent_write,
         a_series_that_does_not_end_leaves_time_for_the_others,
@@ -56,12 +63,102 @@ fn the_last_updates_are_read_back() {
     }
 }
 
+/// n2 is restarted, and `respond` may then replace its responses.
+fn late_wallet(respond: impl Fn(&Call<'_>) -> Option<Response> + Send + Sync + 'static) -> Scripted {
+    let store = example("wallet", move |call| {
+        let broken = call.node.is_restarted.then(|| respond(call));
+        broken.flatten().unwrap_or_else(|| serve(call))
+    });
+    store
+        .with_start(|node| sleep(if node.is_restarted { 1_500 } else { 0 }))
+        .kill(3_000, &["n2"])
+        .options("-t 3600ms --rate 100")
+}
+
+fn the_updates_of_a_model_are_read_back() {
+    late_wallet(|_| None).gets(0, &[]);
+    for name in ["add", "take"] {
+        late_wallet(move |call| (argument(call) == name).then(|| Some((200, json!({"result": null})))))
+            .gets(1, &["invalid linearizability"]);
+    }
+}
+
+fn each_update_of_a_model_has_to_succeed() {
+    let store = example("wallet", |call| {
+        match argument(call) == "take" && call.node.is_restarted {
+            true => Some((500, "corrupt ledger".into())),
+            false => serve(call),
+        }
+    });
+    store
+        .with_start(|node| sleep(if node.is_restarted { 1_500 } else { 0 }))
+        .kill(3_000, &["n1", "n2"])
+        .options("-t 3600ms --rate 100")
+        .gets(2, &["lasting-errors"])
+        .prints(&["(?s)withdraw failed.*corrupt ledger"]);
+}
+
+/// Each may stand for a quota or an expired token, also if `fail` matches it.
+fn a_rejection_is_no_violation() {
+    for status in [400, 402, 421] {
+        late("register", move |call| {
+            (call.f == "write").then(|| Some((status, "no credit".into())))
+        })
+        .gets(2, &["rejected"])
+        .prints(&["no credit"]);
+        late("register", move |_| Some(Some((status, "no credit".into())))).gets(2, &["rejected"]);
+    }
+}
+
+fn max_outage_makes_a_rejection_a_violation() {
+    late("register", |call| {
+        (call.f == "write").then(|| Some((402, "no credit".into())))
+    })
+    .with_node("max_outage = '3s'")
+    .gets(1, &["outage"]);
+}
+
+/// n1 leads at first, and n2 from then on.
+fn a_former_leader_has_to_serve_again() {
+    let store = |is_broken: bool| {
+        let store = Scripted::new(move |call| match (&*call.node.name, now_ms(call)) {
+            ("n1", 2_000..3_500) if is_broken && call.f == "delete" => Some((500, "corrupt index".into())),
+            ("n1", ..3_500) | ("n2", 3_500..) => call.execute(),
+            _ => Some((421, "not leader".into())),
+        });
+        store.with_lines(OPERATIONS).options("-t 6s --rate 100 -w delete")
+    };
+    store(false).gets(0, &[]);
+    store(true)
+        .gets(2, &["lasting-errors"])
+        .prints(&["(?s)n1 has stopped serving delete.*corrupt index"]);
+}
+
+fn try_reads_back_the_updates_of_each_node() {
+    let store = |f: &'static str| {
+        let store = Scripted::new(move |call| match call.f == f && call.node.name == "n3" {
+            true => Some((200, true.into())),
+            false => call.execute(),
+        });
+        store.with_lines("delete = 'POST /delete/{{ key }}'\nappend = 'POST /append/{{ key }}/{{ value }}'\nmembers = ['GET /members/{{ key }}', 'json']")
+    };
+    store("none").try_gets(0, &["`delete` works at n1, n2 and n3"]);
+    for f in ["delete", "append"] {
+        store(f).try_gets(
+            USAGE,
+            &[&format!(
+                "n3 acknowledged `{f}`, but a read did not show its effect"
+            )],
+        );
+    }
+}
+
 fn most_deletes_have_to_succeed() {
     let fails = |call: &Call<'_>| call.f == "delete" && !count(call.node, "deletes").is_multiple_of(10);
     late("delete", move |call| {
         fails(call).then(|| Some((500, "corrupt index".into())))
     })
-    .gets(2, &["partly-recovered"]);
+    .gets(2, &["inconclusive"]);
 }
 
 fn a_delete_may_conflict_with_a_recent_write() {

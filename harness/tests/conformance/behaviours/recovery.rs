@@ -101,15 +101,20 @@ dequeue = ['POST /dequeue/{{ key }}', 'json']
 fail = 'status == 421'";
 
 fn two_broken_nodes_do_not_excuse_each_other() {
-    let store = Scripted::new(|call| match call.f == "enqueue" && call.node.is_restarted {
-        true => Some((421, Value::Null)),
-        false => call.execute(),
-    });
-    store
-        .with_client(QUEUE)
-        .options("-w queue -t 4s")
-        .kill(3000, &["n2", "n3"])
-        .gets(1, &["not-recovered"]);
+    let store = |status| {
+        let store = Scripted::new(move |call| match call.f == "enqueue" && call.node.is_restarted {
+            true => Some((status, Value::Null)),
+            false => call.execute(),
+        });
+        store
+            .with_client(QUEUE)
+            .options("-w queue -t 4s")
+            .kill(3000, &["n2", "n3"])
+    };
+    store(500).gets(1, &["not-recovered"]);
+    store(421)
+        .gets(2, &["rejected"])
+        .prints(&["n2 did not recover", "n3 did not recover"]);
 }
 
 /// The queue has no keys, and executes its first dequeue long after the probe has timed out.

@@ -53,7 +53,7 @@ pub const CASES: &[Case] = &[
         )],
     },
     Case {
-        excuse: ExcuseKind::SharedSlots,
+        excuse: ExcuseKind::FixedKeys,
         correct: Simulated("keys_share_slots", || store(|call| Some(in_slot(call)))),
         result: Expected::Unresolved,
         bugs: &[

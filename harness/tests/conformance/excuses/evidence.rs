@@ -18,7 +18,7 @@ use crate::conformance::scripted::{Call, Response, Scripted};
 
 pub const CASES: &[Case] = &[
     Case {
-        excuse: ExcuseKind::Unreadable,
+        excuse: ExcuseKind::Rejected,
         correct: Simulated("recovered_values_have_another_format", || {
             after_restart(|call| {
                 reads_a_value(call).then(|| {
@@ -34,7 +34,7 @@ pub const CASES: &[Case] = &[
         )],
     },
     Case {
-        excuse: ExcuseKind::ExpiredLogin,
+        excuse: ExcuseKind::Rejected,
         correct: Simulated("a_restart_ends_the_session", || {
             with_login(|| error(400, "unknown session"))
         }),
@@ -47,7 +47,7 @@ pub const CASES: &[Case] = &[
         )],
     },
     Case {
-        excuse: ExcuseKind::Refused,
+        excuse: ExcuseKind::Rejected,
         correct: Simulated("a_quota_is_used_up", || stops_serving(429)),
         result: Expected::Unknown,
         bugs: &[Invalid(
@@ -56,7 +56,21 @@ pub const CASES: &[Case] = &[
         )],
     },
     Case {
-        excuse: ExcuseKind::BlockingRead,
+        excuse: ExcuseKind::Rejected,
+        correct: Simulated("the_credit_is_used_up", || stops_serving(402)),
+        result: Expected::Unresolved,
+        bugs: &[Invalid(
+            Simulated("the_leader_fails_beside_its_followers", || {
+                restarted(|call| match &*call.node.name {
+                    "n1" => (call.node.is_restarted && call.f == "write").then(|| error(500, "corrupt log")),
+                    _ => Some(error(421, "not leader")),
+                })
+            }),
+            "no write accepted",
+        )],
+    },
+    Case {
+        excuse: ExcuseKind::Inconclusive,
         correct: Simulated("a_dequeue_waits_for_a_message", || {
             as_queue(store(|call| {
                 (call.f == "dequeue").then(|| {
@@ -77,7 +91,7 @@ pub const CASES: &[Case] = &[
         )],
     },
     Case {
-        excuse: ExcuseKind::SameWhenHealthy,
+        excuse: ExcuseKind::NeverServed,
         correct: Simulated("one_key_may_not_be_read", || {
             restarted(denies_first_key).options("--fresh-keys off --keys 3")
         }),
@@ -90,7 +104,7 @@ pub const CASES: &[Case] = &[
         )],
     },
     Case {
-        excuse: ExcuseKind::NeverWorked,
+        excuse: ExcuseKind::NeverServed,
         correct: Simulated("listing_a_set_outlasts_the_timeout", || {
             as_set(store(lists_slowly))
         }),
@@ -116,11 +130,13 @@ pub const CASES: &[Case] = &[
         )],
     },
     Case {
-        excuse: ExcuseKind::LegalRejection,
+        excuse: ExcuseKind::Rejected,
         correct: Simulated("the_shop_closes", || stops_selling(|| error(422, "closed"))),
         result: Expected::Unknown,
         bugs: &[Invalid(
-            Simulated("a_counter_overflows", || stops_selling(|| error(500, "overflow"))),
+            Simulated("the_sales_counter_overflows", || {
+                stops_selling(|| error(500, "overflow"))
+            }),
             "no write accepted",
         )],
     },
@@ -186,7 +202,7 @@ pub const CASES: &[Case] = &[
         ],
     },
     Case {
-        excuse: ExcuseKind::PartlyRecovered,
+        excuse: ExcuseKind::Inconclusive,
         correct: Simulated("a_restarted_node_limits_its_rate", || {
             rejects_writes_at_n2(|call| !call.node.count("writes").is_multiple_of(4), 503)
         }),

@@ -10,9 +10,9 @@ use crate::conformance::scripted::{Call, Response, Scripted};
 
 pub const CASES: &[Case] = &[
     Case {
-        excuse: ExcuseKind::MayBeFollower,
+        excuse: ExcuseKind::NeverServed,
         correct: Simulated("a_restarted_follower_has_another_rejection", || {
-            restarted_follower(|| error(409, "leader unknown"))
+            restarted_follower(|| error(503, "leader unknown"))
         }),
         result: Expected::Unresolved,
         bugs: &[
@@ -26,7 +26,7 @@ pub const CASES: &[Case] = &[
         ],
     },
     Case {
-        excuse: ExcuseKind::LeaderReads,
+        excuse: ExcuseKind::NeverServed,
         correct: Simulated("followers_know_only_absent_keys", || {
             store(reads_need_n1).kill(0, &["n3"])
         }),
@@ -40,7 +40,7 @@ pub const CASES: &[Case] = &[
         )],
     },
     Case {
-        excuse: ExcuseKind::NodeNotTried,
+        excuse: ExcuseKind::Inconclusive,
         correct: Simulated("one_client_waits_at_the_followers", || {
             writes_wait(&["n1", "n2"]).options("-c 1 --request-timeout 3s")
         }),

@@ -18,7 +18,7 @@ use crate::conformance::simulation::world::world;
 
 pub const CASES: &[Case] = &[
     Case {
-        excuse: ExcuseKind::LostStore,
+        excuse: ExcuseKind::MayCrash,
         correct: Simulated("a_service_exits_with_its_database", || service(|| os::exit(1))),
         result: Expected::Valid,
         bugs: &[Invalid(
@@ -95,7 +95,7 @@ pub const CASES: &[Case] = &[
     },
     // Recorded in `external/src/environment/restart.rs`.
     Case {
-        excuse: ExcuseKind::StartedAlone,
+        excuse: ExcuseKind::RepeatedRestart,
         correct: Observed("a_node_exits_without_its_peers", &[exits_alone]),
         result: Expected::Valid,
         bugs: &[
@@ -108,7 +108,7 @@ pub const CASES: &[Case] = &[
     },
     // Recorded in `engine/src/crash_states/attempt.rs`.
     Case {
-        excuse: ExcuseKind::DisturbedRestart,
+        excuse: ExcuseKind::RepeatedRestart,
         correct: Observed("a_port_was_in_use_once", &[disturbed]),
         result: Expected::Valid,
         bugs: &[Invalid(
@@ -118,7 +118,7 @@ pub const CASES: &[Case] = &[
     },
     // Recorded in `engine/src/crash_states/ledger.rs`.
     Case {
-        excuse: ExcuseKind::OtherRestart,
+        excuse: ExcuseKind::NotConfirmed,
         correct: Observed("one_restart_was_killed_from_outside", &[killed_in_other_restart]),
         result: Expected::Unresolved,
         bugs: &[

@@ -24,7 +24,7 @@ pub const CASES: &[Case] = &[
     },
     // Recorded in `external/src/environment/disk_log.rs`.
     Case {
-        excuse: ExcuseKind::DiskFailed,
+        excuse: ExcuseKind::HarnessFailed,
         correct: Observed("the_disk_loses_a_write", &[disk_error, anomaly]),
         result: Expected::HarnessError,
         bugs: &[
@@ -43,7 +43,7 @@ pub const CASES: &[Case] = &[
     },
     // Recorded in `engine/src/environment.rs`.
     Case {
-        excuse: ExcuseKind::FullDisk,
+        excuse: ExcuseKind::HarnessFailed,
         correct: Observed("a_node_exits_for_lack_of_space", &[full_disk, crash]),
         result: Expected::HarnessError,
         bugs: &[Invalid(
@@ -53,7 +53,7 @@ pub const CASES: &[Case] = &[
     },
     // Recorded in `external/src/system/restarts.rs`.
     Case {
-        excuse: ExcuseKind::NeedsReboot,
+        excuse: ExcuseKind::HarnessFailed,
         correct: Observed("its_port_is_in_use", &[failed_start, needs_reboot, crash]),
         result: Expected::HarnessError,
         bugs: &[

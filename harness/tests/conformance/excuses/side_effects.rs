@@ -76,7 +76,7 @@ pub const CASES: &[Case] = &[
         )],
     },
     Case {
-        excuse: ExcuseKind::DaemonKilled,
+        excuse: ExcuseKind::DiskConflict,
         correct: Observed("a_node_exits_without_its_helper", &[daemon_killed, crash]),
         result: Expected::Unresolved,
         bugs: &[Invalid(
@@ -110,7 +110,7 @@ pub const CASES: &[Case] = &[
     },
     // Recorded in `simulator/src/run.rs`.
     Case {
-        excuse: ExcuseKind::LostQuorum,
+        excuse: ExcuseKind::DamagedData,
         correct: Observed("one_of_two_members_lost_its_disk", &[lost_quorum, reads]),
         result: Expected::Unknown,
         bugs: &[

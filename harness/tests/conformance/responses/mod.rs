@@ -17,8 +17,8 @@ use crate::conformance::speed::Speed;
 
 const TIME_LIMIT: Duration = Duration::from_secs(3);
 
-/// A hint may be about only one of the store's messages.
-const MAX_HINTS: usize = 14;
+/// A hint may be about only one message of one operation, and a workload has at most this many operations.
+const HINTS_PER_MESSAGE: usize = 3;
 
 const ALL_FIELDS: [usize; 8] = [1, 2, 3, 4, 5, 6, 7, 8];
 
@@ -279,7 +279,7 @@ impl Case {
     ) -> io::Result<Result<bool, Mistake>> {
         let mut followed = Vec::new();
         while let Some(line) = self.suggestion(folder) {
-            if followed.contains(&line) || followed.len() == MAX_HINTS {
+            if followed.contains(&line) || followed.len() > HINTS_PER_MESSAGE * self.errors.len() {
                 return Ok(Err(Mistake::WrongHint));
             }
             match test(folder, &line)? {

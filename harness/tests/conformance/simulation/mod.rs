@@ -19,14 +19,16 @@ use std::{fs, io};
 
 use perjury_engine::{Event, Events, RunOptions, StoredRun, checks};
 use perjury_external::ExternalSystem;
+use perjury_nemesis::Node;
 use perjury_results::{RunFolder, console, read_history};
 use perjury_runner::{Notice, Phase};
 use perjury_runtime::thread;
 use perjury_verdict::{Observations, Summary, decide};
 
 use crate::conformance::folder::{OUTPUT, RUNS};
+use crate::conformance::os::Stdio;
 pub use machine::PROGRAM;
-use world::{Programs, World};
+use world::{Programs, World, world};
 
 /// In real time, so a busy machine must not reach it.
 pub const CHECK_LIMIT: Duration = Duration::from_secs(600);
@@ -45,6 +47,8 @@ pub struct Simulation<'a> {
     pub interrupt_after: Option<Duration>,
     /// The control node measures that its work takes this many times its processor time.
     pub slowdown: u32,
+    /// The arguments of a program that is already running when the test begins.
+    pub service: Option<Vec<String>>,
     /// A run gets a report if its seed is a multiple of this.
     pub report_period: u64,
 }
@@ -56,6 +60,7 @@ impl<'a> Simulation<'a> {
             programs,
             interrupt_after: None,
             slowdown: 1,
+            service: None,
             report_period: 1,
         }
     }
@@ -76,7 +81,18 @@ impl<'a> Simulation<'a> {
             spec.seed,
             self.slowdown,
             self.programs.clone(),
-            || perjury_engine::run(&mut ExternalSystem::default(), &spec, &options),
+            || {
+                if let Some(arguments) = self.service.clone() {
+                    let stdio = Stdio {
+                        input: Box::new(std::iter::empty()),
+                        write: Arc::new(drop),
+                    };
+                    world().start(Node(1), arguments, (stdio, None), Box::new(drop));
+                    // It has to listen first.
+                    thread::sleep(Duration::from_millis(1));
+                }
+                perjury_engine::run(&mut ExternalSystem::default(), &spec, &options)
+            },
         );
         let summary = match &result {
             Ok(run) => console::render_summary_with(&run.evidence, Some(&run.folder), Default::default()),

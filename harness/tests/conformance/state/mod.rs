@@ -151,10 +151,14 @@ impl State {
         if let Some(restarted_ms) = self.restarted_ms.filter(|_| !request.is_read()) {
             if self.case.is(Bug::NoWritesAfterRestart) {
                 self.records.push(Record::Triggered);
+                let (outcome, reply) = match self.case.rejects_writes_for_good() {
+                    true => ("fail", Reply::Rejected),
+                    false => ("info", Reply::Broken(Symptom::ServerError)),
+                };
                 if !request.argument.is_null() {
-                    self.witness(Witness::All(vec![request.ended("fail")]));
+                    self.witness(Witness::All(vec![request.ended(outcome)]));
                 }
-                return Reply::Rejected;
+                return reply;
             }
             if self.case.has(Habit::ReadOnlyAfterRestart) && command.at_ms < restarted_ms + READ_ONLY_MS {
                 return Reply::Rejected;

@@ -1,0 +1,92 @@
+//! The closing of a test: after the faults, each update is made once more, and reads follow it. The history shows whether it had
+//! its effect.
+
+use std::collections::BTreeSet;
+
+use perjury_core::history::access::is_ok;
+use perjury_core::{Operation, Outcome};
+use perjury_workloads::Call;
+use rand::seq::SliceRandom;
+use rand_chacha::ChaCha8Rng;
+
+use crate::model::Invocation;
+use crate::objects::Objects;
+use crate::opening::MAX_READS;
+
+/// It ends after this many updates for each operation, since some may need a state that it does not reach.
+const UPDATES_PER_OPERATION: usize = 3;
+
+#[derive(Default)]
+pub(crate) struct Closing {
+    object: Option<usize>,
+    /// The reads that have yet to be served, or `None` if they have to be chosen.
+    reads: Option<Vec<Invocation>>,
+    /// The operation of each update that was served.
+    updates: Vec<usize>,
+    /// The operations whose last update was not served. It does not end without them.
+    failing: BTreeSet<usize>,
+}
+
+impl Closing {
+    /// The next call, or `None` at the end. It goes on until a call is served.
+    pub fn next(&mut self, objects: &mut Objects, rng: &mut ChaCha8Rng) -> Option<Call> {
+        let object = *self.object.get_or_insert_with(|| objects.add().unwrap_or(0));
+        if !objects.all[object].exists {
+            return Some(objects.issue(object, None));
+        }
+        let reads = self.reads.get_or_insert_with(|| {
+            let mut reads = objects.reads(object);
+            reads.shuffle(rng);
+            reads.truncate(MAX_READS);
+            reads
+        });
+        if let Some(read) = reads.last() {
+            return Some(objects.issue(object, Some(read)));
+        }
+        let operations = objects
+            .model
+            .operations
+            .iter()
+            .filter(|one| !one.is_read())
+            .count();
+        let served = BTreeSet::from_iter(&self.updates);
+        let is_enough =
+            served.len() == operations || self.updates.len() >= UPDATES_PER_OPERATION * operations;
+        if is_enough && self.failing.is_empty() {
+            return None;
+        }
+        let mut calls = objects.list(object, |one| !one.is_read());
+        calls.retain(|(_, call)| objects.is_likely_accepted(object, call));
+        calls.shuffle(rng);
+        let (_, update) = calls.iter().min_by_key(|(_, call)| {
+            (
+                !self.failing.contains(&call.operation),
+                served.contains(&call.operation),
+            )
+        })?;
+        Some(objects.issue(object, Some(update)))
+    }
+
+    pub fn on_completed(&mut self, objects: &Objects, operation: &Operation) {
+        let Some(call) = objects.model.invocation_of(operation) else {
+            return;
+        };
+        let is_served = is_ok(operation) || operation.precondition_failed();
+        if objects.model.operations[call.operation].is_read() {
+            self.reads
+                .iter_mut()
+                .filter(|_| is_served)
+                .for_each(|reads| drop(reads.pop()));
+        } else if is_served {
+            self.updates.push(call.operation);
+            self.failing.remove(&call.operation);
+            self.reads = None;
+        } else {
+            self.failing.insert(call.operation);
+            if operation.completion.outcome == Outcome::Info {
+                // The state of this object is no longer known.
+                (self.object, self.reads) = (None, None);
+            }
+        }
+    }
+}
