@@ -202,7 +202,7 @@ static EXCUSES: [Excuse; 22] = [
     Excuse {
         kind: ExcuseKind::OldMessages,
         covers: &[Anomaly],
-        when: "A queue or a watch began with a value that this run had not sent. Or a read did, and the nodes write to an old file outside their data. Or every read of `bank` had the same wrong total.",
+        when: "A queue, a watch or `bank` began with data that this run had not sent. Or the nodes write to an old file outside their data, and a first read, a scan or your own workload may show that.",
         effect: Effect::Gap(GapKind::OldData),
         applies: |it| it.doubt(DoubtKind::OldMessages),
     },

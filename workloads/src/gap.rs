@@ -74,7 +74,7 @@ pub enum GapKind {
     FailedKeyTrial,
     /// A node kept failing a request that another node served.
     LastingErrors,
-    /// A read that is not in the history returned a value that nobody had written.
+    /// A read that is not in the history returned a value that nobody had written, or lacked one.
     StrayValue,
     /// Most operations failed while no fault was active.
     MostlyFailing,

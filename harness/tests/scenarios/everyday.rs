@@ -29,7 +29,7 @@ http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
 "#;
 
 tests! {
-    [Python]: failure, tracebacks, failed_start, failed_restart, not_found, control_run, two_anomalies, usage;
+    [Python]: failure, tracebacks, failed_start, failed_restart, not_found, control_run, old_rows, two_anomalies, usage;
 }
 
 fn prepare(sandbox: &Sandbox) {
@@ -141,6 +141,26 @@ fn control_run(sandbox: &Sandbox) {
             "node crashed: KeyError term at kv.py:.*needs no fault",
         ],
     );
+}
+
+/// Only the user's checker knows what an own workload may begin with.
+fn old_rows(sandbox: &Sandbox) {
+    prepare(sandbox);
+    sandbox.edit(
+        "kv.py",
+        "class ",
+        "print(1, file=(rows := open('rows', 'a')), flush=True)\nclass ",
+    );
+    sandbox.edit("kv.py", r#"data.get\(key, "null"\)"#, "str(rows.tell())");
+    let table = "[workload.rows]\noperations = ['write', 'read']\nfinal = ['read']\ncheck = 'python3 check.py'\n[node]";
+    sandbox.edit("kv.toml", r"\[node\]", table);
+    sandbox.edit("kv.toml", "cwd = .*", "");
+    let check = "import json, sys\nevents = map(json.loads, open(sys.argv[1]))\n\
+                 if any(e['type'] == 'ok' and e['f'] == 'read' and e['value'] != 2 for e in events): print('a phantom'); sys.exit(1)";
+    sandbox.write("check.py", check);
+    let test = "test kv.toml -w rows --for 2 -c 2 --rate 50";
+    sandbox.expect(test, 0, &["whose effect was not checked"]);
+    sandbox.expect_match(test, 2, &[r"begun\s+with\s+data\s+in\s+\S*rows"]);
 }
 
 /// The loss has the larger counterexample.

@@ -4,12 +4,15 @@
 
 use std::time::Duration;
 
+use perjury_clients::meaning::history_result;
 use perjury_clients::message::{Delivery, Request};
+use perjury_core::history::access::is_ok;
+use perjury_core::{Function, History};
 use perjury_nemesis::Node;
 use perjury_runner::FinishedTest;
 use perjury_verdict::requests::Stage;
 use perjury_workloads::{Gap, GapKind};
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use super::ExternalCluster;
 use super::queries::QueryPurpose;
@@ -25,6 +28,18 @@ enum Unserved {
     Rejected,
     /// Every attempt had such an error. This is the last one.
     Broken(String),
+}
+
+/// The elements of a result, or the result itself. A set has no order.
+fn parts_of(result: &Json) -> Vec<String> {
+    let parts = match result {
+        Json::Null => &[],
+        Json::Array(elements) => &elements[..],
+        other => std::slice::from_ref(other),
+    };
+    let mut parts = Vec::from_iter(parts.iter().map(Json::to_string));
+    parts.sort();
+    parts
 }
 
 impl ExternalCluster {
@@ -48,9 +63,18 @@ impl ExternalCluster {
                 is_update.clone().any(|is| is) && is_update.clone().any(|is| !is)
             };
             for node in self.client_nodes() {
-                match self.changes_state(node, &read, update) {
-                    Ok(has_changed) => {
-                        changes += u32::from(has_changed);
+                match self.read_around(node, &read, update) {
+                    Ok(results) => {
+                        // A resend that took effect may explain it.
+                        if changes == 0 && self.lacks_data(&finished.history, &read, &update.key, &results[0])
+                        {
+                            let message = format!(
+                                "after the exam, a read of {} at {node} lacked what the final reads had returned",
+                                update.key
+                            );
+                            return Some(Gap::new(GapKind::StrayValue, message));
+                        }
+                        changes += u32::from(parts_of(&results[0]) != parts_of(&results[1]));
                         break;
                     }
                     Err(Unserved::Broken(error)) if has_passed_exam(node) => {
@@ -75,30 +99,55 @@ impl ExternalCluster {
         None
     }
 
-    /// Whether reads before and after a resend differ.
-    fn changes_state(
+    /// Whether a result contradicts the last read of its key in the history. Since then, the exam may have updated the key of a
+    /// built-in workload.
+    fn lacks_data(
+        &self,
+        history: &History,
+        (f, argument): &(String, Json),
+        key: &str,
+        result: &Json,
+    ) -> bool {
+        let modelled = |f: &Function| self.system_file.modelled(f.name());
+        let all = history.operations.iter().rev();
+        let own = all.clone().filter(|one| one.key.as_deref() == Some(key));
+        let mut reads =
+            own.take_while(|one| modelled(&one.f).map_or(one.f == Function::Read, |one| one.is_read()));
+        let Some(last) = reads.find(|one| {
+            is_ok(one) && (one.f == Function::Read || one.f.name() == f) && json!(one.argument) == *argument
+        }) else {
+            return false;
+        };
+        let (known, definition) = (json!(last.completion.value), modelled(&last.f));
+        let found = parts_of(&match definition {
+            Some(definition) => json!(definition.history_result(result)),
+            None => history_result(f, argument, result).unwrap_or_default(),
+        });
+        match definition.is_some() || known.is_array() {
+            true => parts_of(&known)
+                .iter()
+                .any(|part| found.binary_search(part).is_err()),
+            false => found.is_empty() && !known.is_null() && all.clone().all(|one| one.f != Function::Delete),
+        }
+    }
+
+    /// The results of reads before and after a resend.
+    fn read_around(
         &mut self,
         node: Node,
         (f, argument): &(String, Json),
         update: &Request,
-    ) -> Result<bool, Unserved> {
+    ) -> Result<[Json; 2], Unserved> {
         let read = |cluster: &mut Self| {
             let arguments = [argument.clone(), Json::Null, Json::Null];
             let delivery = Delivery {
                 value_size: update.delivery.value_size,
                 ..Delivery::default()
             };
-            let result = cluster.send_until_settled(|cluster| Request {
+            cluster.send_until_settled(|cluster| Request {
                 object: update.object.clone(),
                 ..cluster.manual_request(node, (f, &update.key), arguments.clone(), delivery, LIMIT)
-            })?;
-            // A set has no order.
-            let parts = result
-                .as_array()
-                .map_or(std::slice::from_ref(&result), Vec::as_slice);
-            let mut parts = Vec::from_iter(parts.iter().map(Json::to_string));
-            parts.sort();
-            Ok(parts)
+            })
         };
         let before = read(self)?;
         self.send_until_settled(|cluster| Request {
@@ -109,7 +158,7 @@ impl ExternalCluster {
             connection: None,
             ..update.clone()
         })?;
-        Ok(read(self)? != before)
+        Ok([before, read(self)?])
     }
 
     fn send_until_settled(&mut self, request: impl Fn(&mut Self) -> Request) -> Result<Json, Unserved> {

@@ -9,11 +9,12 @@ use std::time::Duration;
 use perjury_core::history::access::{elements_of, is_ok};
 use perjury_core::{Function, History, Operation, Outcome, Value};
 use perjury_engine::event_loop::Inbox;
-use perjury_runner::{HarnessError, HarnessErrorKind, Input, TRIAL_VALUES};
+use perjury_runner::{FinishedTest, HarnessError, HarnessErrorKind, Input, TRIAL_VALUES};
 use perjury_runtime::Instant;
 use perjury_verdict::{Doubt, DoubtKind};
 use perjury_workloads::Call;
 use perjury_workloads::kafka::WATCH;
+use perjury_workloads::scan::{SCAN, TXN_SCAN};
 use serde_json::Value as Json;
 
 use super::calls::Calls;
@@ -110,12 +111,21 @@ fn read_of(workload: &str, key: &str) -> Option<Call> {
 
 /// Signs of old data that only the history has. `old_files` returns the files that the nodes write, and that were there before.
 pub(super) fn find_in_history(
-    history: &History,
+    FinishedTest {
+        history,
+        observations,
+        ..
+    }: &FinishedTest,
     workload: &str,
     old_files: impl FnOnce() -> Option<String>,
 ) -> Option<Doubt> {
     let message = match workload {
-        _ if required_keys(workload).is_empty() => return None,
+        // Its opening compares new objects with the model.
+        _ if observations.test.has_model => return None,
+        // No read shows what these begin with.
+        _ if observations.test.has_own_operations || [SCAN, TXN_SCAN].contains(&workload) => {
+            format!("the nodes may have begun with data in {}", old_files()?)
+        }
         "bank" => find_old_balances(history)?,
         WATCH => find_old_value(history)?,
         "register" | "cas" | "delete" | "set" | "append" => {

@@ -98,7 +98,7 @@ impl ExternalCluster {
             self.outside_files
                 .describe_old(&self.programs, self.layout.root())
         };
-        let old_data = old_data::find_in_history(&finished.history, &self.calls.workload, old_files);
+        let old_data = old_data::find_in_history(finished, &self.calls.workload, old_files);
         finished.doubts.extend(old_data);
         let version = self.query_late_version(finished);
         let earlier = self.programs.disk_log.conflicts(&self.secrets);

@@ -12,7 +12,7 @@ use perjury_workloads::scan::SCAN;
 
 use crate::clients::{OpenOperation, Purpose};
 use crate::options::MS;
-use crate::probes::OpenProbe;
+use crate::probes::{OpenProbe, PROBE_KEY};
 use crate::runner::Runner;
 use crate::step::{Action, Answer, FaultRecord, Phase, Receipt};
 
@@ -211,7 +211,11 @@ impl Runner {
             };
             // A response that follows the deadline is no evidence about it.
             if stage != Stage::Recovery || self.phase == Phase::Recover {
-                self.record_exchange(self.exchange(stage, node, &window_ns, answer, receipt), true);
+                let exchange = self.exchange(stage, node, &window_ns, answer, receipt);
+                if exchange.is_served() && self.followers_reject() {
+                    self.former_leaders.on_served(&exchange, PROBE_KEY, true);
+                }
+                self.record_exchange(exchange, true);
             }
         }
     }
