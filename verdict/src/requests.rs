@@ -389,6 +389,12 @@ impl Requests {
             .any(|early| request.is_same_request(early) && request.has_form_of(early))
     }
 
+    /// Whether it is a server error in a cluster whose followers reject requests in another way.
+    pub fn is_leaders_error(&self, error: &Exchange) -> bool {
+        let mut probes = self.of(Stage::Healthy).filter(|one| one.f.is_none());
+        self.followers_reject && error.is_server_error() && !probes.any(|healthy| error.has_code_of(healthy))
+    }
+
     /// Whether the file classifies this rejection, and a healthy follower gave it.
     pub(crate) fn is_followers(&self, rejection: &Exchange) -> bool {
         let probes = self

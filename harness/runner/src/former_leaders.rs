@@ -17,15 +17,15 @@ const SUCCESS_WEIGHT: u32 = 2;
 /// The remaining failures count if the function's usual share of successes makes them less likely than this.
 const MAX_PROBABILITY: f64 = 0.001;
 
-/// The failures of one function at a leader.
+/// The failures of one function at a node.
 #[derive(Debug, Default)]
 struct Failures {
     count: u32,
-    /// Those since the leader's last success. It may have stepped down before them.
-    unconfirmed: u32,
+    /// Those since any leader's last success, and how many of them no follower would give.
+    unconfirmed: (u32, u32),
     successes_in_a_row: u32,
-    last_error: String,
-    /// The last error that counts.
+    /// The error of the first unconfirmed one, and one that counts.
+    first_error: String,
     error: String,
 }
 
@@ -44,13 +44,19 @@ impl FormerLeaders {
         let node = exchange.responder.unwrap_or(exchange.node);
         self.redirected.extend(exchange.responder.map(|_| f.to_owned()));
         if needs_leader || self.redirected.contains(f) {
-            let last = self.leader.replace(node);
-            let functions = last.and_then(|last| self.failures.get_mut(&last));
-            for failures in functions.into_iter().flat_map(BTreeMap::values_mut) {
-                let count = std::mem::take(&mut failures.unconfirmed);
-                if count > 0 && last == Some(node) {
-                    failures.count += count;
-                    failures.error.clone_from(&failures.last_error);
+            let has_stayed = self.leader.replace(node) == Some(node);
+            for (failed, functions) in &mut self.failures {
+                for failures in functions.values_mut() {
+                    let count = match std::mem::take(&mut failures.unconfirmed) {
+                        (all, _) if has_stayed && *failed == node => all,
+                        // No other node served meanwhile, so it may have led.
+                        (_, new @ MIN_FAILURES..) => new,
+                        _ => 0,
+                    };
+                    if count > 0 {
+                        failures.count += count;
+                        failures.error = std::mem::take(&mut failures.first_error);
+                    }
                 }
             }
         }
@@ -63,18 +69,21 @@ impl FormerLeaders {
         }
     }
 
-    /// Takes a request that failed while no fault was active.
-    pub fn on_failed(&mut self, exchange: &Exchange, f: &str) {
+    /// Takes a request that failed while no fault was active. `is_new` is true for a server error where followers give another.
+    pub fn on_failed(&mut self, exchange: &Exchange, f: &str, is_new: bool) {
         let node = exchange.responder.unwrap_or(exchange.node);
-        if self.leader == Some(node) {
+        if is_new || self.leader == Some(node) {
             let failures = self
                 .failures
                 .entry(node)
                 .or_default()
                 .entry(f.to_owned())
                 .or_default();
-            (failures.unconfirmed, failures.successes_in_a_row) = (failures.unconfirmed + 1, 0);
-            failures.last_error.clone_from(&exchange.error);
+            let (all, new) = failures.unconfirmed;
+            if all == 0 {
+                failures.first_error.clone_from(&exchange.error);
+            }
+            (failures.unconfirmed, failures.successes_in_a_row) = ((all + 1, new + u32::from(is_new)), 0);
         }
     }
 

@@ -23,8 +23,8 @@ if mode == "truncates":
     log.truncate(0)
 elif mode == "expires":
     del rows[:5]
-elif mode == "skips":
-    del rows[15:16]
+elif mode == "skips" and rows:
+    del rows[len(rows) // 3]
 if path := os.environ.get("ANTITHESIS_SDK_LOCAL_OUTPUT"):
     assertion = {"message": "recovered", "assert_type": "sometimes", "hit": True, "must_hit": True}
     with open(path, "a") as output:

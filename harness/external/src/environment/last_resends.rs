@@ -64,17 +64,19 @@ impl ExternalCluster {
             };
             for node in self.client_nodes() {
                 match self.read_around(node, &read, update) {
-                    Ok(results) => {
-                        // A resend that took effect may explain it.
-                        if changes == 0 && self.lacks_data(&finished.history, &read, &update.key, &results[0])
-                        {
+                    Ok([before, after]) => {
+                        let lacks_data =
+                            |result| self.lacks_data(&finished.history, &read, &update.key, result);
+                        if lacks_data(&before) {
                             let message = format!(
                                 "after the exam, a read of {} at {node} lacked what the final reads had returned",
                                 update.key
                             );
                             return Some(Gap::new(GapKind::StrayValue, message));
                         }
-                        changes += u32::from(parts_of(&results[0]) != parts_of(&results[1]));
+                        // One change may be a replica that was catching up, unless it loses data.
+                        changes +=
+                            u32::from(parts_of(&before) != parts_of(&after)) + u32::from(lacks_data(&after));
                         break;
                     }
                     Err(Unserved::Broken(error)) if has_passed_exam(node) => {
@@ -87,7 +89,6 @@ impl ExternalCluster {
                     Err(_) => {}
                 }
             }
-            // One change may be a replica that was catching up.
             if changes > 1 {
                 let message = format!(
                     "after the final reads, resends of `{}` from before a restart changed the data, so the system may have forgotten their IDs",

@@ -160,11 +160,16 @@ impl Runner {
                 .unreadable_without_fault
                 .insert(open.call.f.name().to_owned());
         }
+        let (is_update, may_wait) = (
+            self.is_update(&open.call),
+            self.workload.blocks_ms(&open.call) > 0,
+        );
         if exchange.is_served() {
-            let needs_leader = self.followers_reject() || self.is_update(&open.call);
+            let needs_leader = is_update || self.followers_reject();
             self.former_leaders.on_served(&exchange, f, needs_leader);
-        } else if self.is_undisturbed() && self.workload.blocks_ms(&open.call) == 0 {
-            self.former_leaders.on_failed(&exchange, f);
+        } else if self.is_fault_free() && !may_wait {
+            let is_new = self.seen.requests.is_leaders_error(&exchange);
+            self.former_leaders.on_failed(&exchange, f, is_new);
         }
         if !exchange.is_served() {
             let failed = self.baseline.failed_calls.entry(f.to_owned()).or_default();
@@ -214,6 +219,8 @@ impl Runner {
                 let exchange = self.exchange(stage, node, &window_ns, answer, receipt);
                 if exchange.is_served() && self.followers_reject() {
                     self.former_leaders.on_served(&exchange, PROBE_KEY, true);
+                } else if self.is_fault_free() && self.seen.requests.is_leaders_error(&exchange) {
+                    self.former_leaders.on_failed(&exchange, "read", true);
                 }
                 self.record_exchange(exchange, true);
             }
@@ -247,6 +254,10 @@ impl Runner {
 
     fn is_undisturbed(&self) -> bool {
         self.phase == Phase::Main && self.watch.as_ref().is_some_and(|watch| watch.is_quiet())
+    }
+
+    fn is_fault_free(&self) -> bool {
+        self.is_undisturbed() || matches!(self.phase, Phase::Recover | Phase::Final)
     }
 
     /// Whether the followers of this system reject requests, as far as the run has shown.
