@@ -4,6 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use perjury_nemesis::Node;
+
 use crate::failure::Failure;
 use crate::incident::DoubtKind;
 use crate::requests::{Contact, Ending, Exchange, Stage};
@@ -15,14 +17,18 @@ const RELIABLE_PERCENT: u64 = 80;
 
 const QUOTA_HINT: &str = "Lower --rate, or get a token with `login` under [client]";
 
-/// The attempts at a node, unless it ended with a server error. The last one alone may have lost its response.
-fn rejections_at<'a>(it: &Suspect<'a>, last: &'a Exchange) -> impl Iterator<Item = &'a Exchange> {
-    let attempts = it.attempts.iter().copied();
-    attempts.filter(|one| one.node == last.node && !one.is_server_error() && !last.is_server_error())
+/// The attempts at a node that got no server error, unless server errors were more frequent and went on after them.
+fn rejections_at<'a>(it: &Suspect<'a>, node: Node) -> impl Iterator<Item = &'a Exchange> {
+    let all = it.attempts.iter().copied().filter(move |one| one.node == node);
+    let errors = all.clone().filter(|one| one.is_server_error());
+    all.filter(move |one| {
+        let prevails = |error: &Exchange| error.count > one.count && error.last_at > one.first_at;
+        !one.is_server_error() && !errors.clone().any(prevails)
+    })
 }
 
 fn rejections<'a>(it: &Suspect<'a>) -> impl Iterator<Item = &'a Exchange> {
-    it.own_attempts().flat_map(|last| rejections_at(it, last))
+    it.own_attempts().flat_map(|last| rejections_at(it, last.node))
 }
 
 /// Why a node rejected the requests, if the run shows that.
@@ -41,7 +47,7 @@ pub(crate) fn known_rejection(it: &Suspect<'_>) -> Option<String> {
     if rejections(it).any(|one| one.ending == Ending::Unreadable) {
         Some("a response could not be interpreted".to_owned())
     } else if let Some(doubt) = it.doubt(DoubtKind::ExpiredLogin)
-        && nodes.all(|last| rejections_at(it, last).any(Exchange::has_response))
+        && nodes.all(|last| rejections_at(it, last.node).any(Exchange::has_response))
     {
         Some(doubt)
     } else if is_refused {

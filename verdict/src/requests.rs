@@ -18,6 +18,8 @@ const IDENTIFYING_WORDS: usize = 3;
 /// Parts of the names of the JSON fields that hold an error's message.
 const MESSAGE_FIELDS: [&str; 6] = ["err", "message", "msg", "reason", "code", "detail"];
 
+const REQUEST_TIMEOUT: u16 = 408;
+
 /// Beyond this many entries in one stage, errors that differ only in their text share an entry.
 const MAX_ENTRIES: usize = 500;
 
@@ -177,7 +179,10 @@ impl Exchange {
 
     /// Whether the node responded with an error whose status code does not blame the server.
     pub(crate) fn has_rejection_status(&self) -> bool {
-        self.has_response() && self.status().is_some_and(|status| (200..500).contains(&status))
+        self.has_response()
+            && self
+                .status()
+                .is_some_and(|status| (200..500).contains(&status) && status != REQUEST_TIMEOUT)
     }
 
     /// Whether the node reported an error of its own that is neither temporary nor classified by the file, such as HTTP's 500.
@@ -389,6 +394,14 @@ impl Requests {
             .any(|early| request.is_same_request(early) && request.has_form_of(early))
     }
 
+    /// Whether the main phase got such a response to the same request, and it is no server error.
+    pub fn was_rejected_before(&self, rejection: &Exchange) -> bool {
+        let mut same = self.earlier().filter(|one| one.is_same_request(rejection));
+        rejection.contact == Contact::Responded
+            && !rejection.may_be_server_error()
+            && same.any(|one| rejection.has_code_of(one))
+    }
+
     /// Whether it is a server error in a cluster whose followers reject requests in another way.
     pub fn is_leaders_error(&self, error: &Exchange) -> bool {
         let mut probes = self.of(Stage::Healthy).filter(|one| one.f.is_none());
@@ -432,7 +445,7 @@ impl Requests {
     }
 
     /// Whether all nodes served this request at the same time.
-    pub(crate) fn was_served_everywhere(&self, request: &Exchange) -> bool {
+    pub fn was_served_everywhere(&self, request: &Exchange) -> bool {
         let mut served = self.served_everywhere.iter();
         served.any(|(f, variant)| request.f.as_ref() == Some(f) && request.variant == *variant)
     }

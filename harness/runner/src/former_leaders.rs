@@ -45,12 +45,15 @@ impl FormerLeaders {
         self.redirected.extend(exchange.responder.map(|_| f.to_owned()));
         if needs_leader || self.redirected.contains(f) {
             let has_stayed = self.leader.replace(node) == Some(node);
+            // In an election, every node may give server errors.
+            let has_new = |all: &&BTreeMap<_, Failures>| all.values().any(|one| one.unconfirmed.1 > 0);
+            let is_alone = self.failures.values().filter(has_new).count() == 1;
             for (failed, functions) in &mut self.failures {
                 for failures in functions.values_mut() {
                     let count = match std::mem::take(&mut failures.unconfirmed) {
                         (all, _) if has_stayed && *failed == node => all,
-                        // No other node served meanwhile, so it may have led.
-                        (_, new @ MIN_FAILURES..) => new,
+                        // No other node served meanwhile, so it may have led. Its first success must not make up for them.
+                        (_, new @ MIN_FAILURES..) if is_alone => SUCCESS_WEIGHT * new,
                         _ => 0,
                     };
                     if count > 0 {
@@ -87,13 +90,16 @@ impl FormerLeaders {
         }
     }
 
-    /// Records the nodes that have not recovered, except the one that leads now.
+    /// Records the nodes that have not recovered. The exam covers the current leader, and functions that all nodes serve.
     pub fn report(mut self, requests: &mut Requests) {
         self.failures.retain(|node, _| self.leader != Some(*node));
         for (node, functions) in self.failures {
             for (f, Failures { count, error, .. }) in functions {
                 let probability = (1.0 - requests.earlier_share(&f)).powf(count.into());
-                if count >= MIN_FAILURES && probability < MAX_PROBABILITY {
+                let is_examined = !requests.followers_reject
+                    && !self.redirected.contains(&f)
+                    && requests.served_everywhere.iter().any(|(other, _)| *other == f);
+                if count >= MIN_FAILURES && probability < MAX_PROBABILITY && !is_examined {
                     requests.stopped_serving.entry(node).or_insert((f, error));
                 }
             }

@@ -14,21 +14,22 @@ use crate::objects::Objects;
 use crate::opening::MAX_READS;
 
 /// It ends after this many updates for each operation, since some may need a state that it does not reach.
-const UPDATES_PER_OPERATION: usize = 3;
+const UPDATES_PER_OPERATION: usize = 6;
 
 #[derive(Default)]
 pub(crate) struct Closing {
     object: Option<usize>,
     /// The reads that have yet to be served, or `None` if they have to be chosen.
     reads: Option<Vec<Invocation>>,
-    /// The operation of each update that was served.
-    updates: Vec<usize>,
-    /// The operations whose last update was not served. It does not end without them.
-    failing: BTreeSet<usize>,
+    /// Whether the object has had an update.
+    is_used: bool,
+    /// The operation of each update, and those that were served.
+    tried: Vec<usize>,
+    served: BTreeSet<usize>,
 }
 
 impl Closing {
-    /// The next call, or `None` at the end. It goes on until a call is served.
+    /// The next call, or `None` at the end. A read is repeated until it is served.
     pub fn next(&mut self, objects: &mut Objects, rng: &mut ChaCha8Rng) -> Option<Call> {
         let object = *self.object.get_or_insert_with(|| objects.add().unwrap_or(0));
         if !objects.all[object].exists {
@@ -49,22 +50,34 @@ impl Closing {
             .iter()
             .filter(|one| !one.is_read())
             .count();
-        let served = BTreeSet::from_iter(&self.updates);
-        let is_enough =
-            served.len() == operations || self.updates.len() >= UPDATES_PER_OPERATION * operations;
-        if is_enough && self.failing.is_empty() {
+        if self.served.len() == operations || self.tried.len() >= UPDATES_PER_OPERATION * operations {
             return None;
         }
         let mut calls = objects.list(object, |one| !one.is_read());
         calls.retain(|(_, call)| objects.is_likely_accepted(object, call));
         calls.shuffle(rng);
-        let (_, update) = calls.iter().min_by_key(|(_, call)| {
-            (
-                !self.failing.contains(&call.operation),
-                served.contains(&call.operation),
-            )
-        })?;
-        Some(objects.issue(object, Some(update)))
+        let tries = |call: &Invocation| {
+            self.tried
+                .iter()
+                .filter(|other| **other == call.operation)
+                .count()
+        };
+        match calls.iter().min_by_key(|(_, call)| tries(call)) {
+            Some((_, update)) => {
+                self.tried.push(update.operation);
+                self.is_used = true;
+                Some(objects.issue(object, Some(update)))
+            }
+            None if self.is_used && !objects.are_fixed() => {
+                self.leave_object();
+                self.next(objects, rng)
+            }
+            None => None,
+        }
+    }
+
+    fn leave_object(&mut self) {
+        (self.object, self.reads, self.is_used) = (None, None, false);
     }
 
     pub fn on_completed(&mut self, objects: &Objects, operation: &Operation) {
@@ -78,15 +91,11 @@ impl Closing {
                 .filter(|_| is_served)
                 .for_each(|reads| drop(reads.pop()));
         } else if is_served {
-            self.updates.push(call.operation);
-            self.failing.remove(&call.operation);
+            self.served.insert(call.operation);
             self.reads = None;
-        } else {
-            self.failing.insert(call.operation);
-            if operation.completion.outcome == Outcome::Info {
-                // The state of this object is no longer known.
-                (self.object, self.reads) = (None, None);
-            }
+        } else if operation.completion.outcome == Outcome::Info {
+            // Its state is no longer known.
+            self.leave_object();
         }
     }
 }

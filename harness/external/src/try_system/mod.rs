@@ -141,6 +141,8 @@ pub struct Trial<'a, 'o> {
     timeouts: u32,
     /// The other nodes at which one has timed out. They get no more, since each would wait as long.
     silent: BTreeSet<Node>,
+    /// The last value with which an operation was examined at a node.
+    last_examined: i64,
     has_shown_log: bool,
     /// The number of leaders that the healthy cluster reported.
     leaders: usize,
@@ -190,6 +192,7 @@ impl<'a, 'o> Trial<'a, 'o> {
             serving: Node(1),
             timeouts: 0,
             silent: BTreeSet::new(),
+            last_examined: exam::FIRST_VALUE,
             has_shown_log: false,
             leaders: 0,
             marker: None,

@@ -63,12 +63,9 @@ impl Trial<'_, '_> {
                 self.offer_marker(Marker::Transaction(step));
                 self.show_trial(step, trial)?;
                 if !std::mem::replace(&mut works, true) && step != "add" {
-                    self.examine_with("txn", "txn", |node| {
-                        let write = Value::from(vec![
-                            step.into(),
-                            (&*format!("try-txn-{node}")).into(),
-                            Value::Int(1),
-                        ]);
+                    self.examine_with("txn", "txn", |node, value| {
+                        let write =
+                            Value::from(vec![step.into(), (&*format!("try-txn-{node}")).into(), value]);
                         (String::new(), vec![write].into())
                     })?;
                 }

@@ -168,7 +168,7 @@ impl Runner {
         self.workload.updates().includes(&call.f, &call.value)
     }
 
-    fn has_own_operations(&self) -> bool {
+    pub(super) fn has_own_operations(&self) -> bool {
         self.options
             .external
             .as_ref()

@@ -160,14 +160,13 @@ impl Runner {
                 .unreadable_without_fault
                 .insert(open.call.f.name().to_owned());
         }
-        let (is_update, may_wait) = (
-            self.is_update(&open.call),
-            self.workload.blocks_ms(&open.call) > 0,
-        );
+        let is_declined =
+            exchange.ending == Ending::Fail && self.has_own_operations() && !self.followers_reject();
+        let may_be_legal = is_declined || self.workload.blocks_ms(&open.call) > 0;
         if exchange.is_served() {
-            let needs_leader = is_update || self.followers_reject();
+            let needs_leader = self.is_update(&open.call) || self.followers_reject();
             self.former_leaders.on_served(&exchange, f, needs_leader);
-        } else if self.is_fault_free() && !may_wait {
+        } else if (self.is_undisturbed() || self.phase == Phase::Final) && !may_be_legal {
             let is_new = self.seen.requests.is_leaders_error(&exchange);
             self.former_leaders.on_failed(&exchange, f, is_new);
         }
@@ -219,8 +218,6 @@ impl Runner {
                 let exchange = self.exchange(stage, node, &window_ns, answer, receipt);
                 if exchange.is_served() && self.followers_reject() {
                     self.former_leaders.on_served(&exchange, PROBE_KEY, true);
-                } else if self.is_fault_free() && self.seen.requests.is_leaders_error(&exchange) {
-                    self.former_leaders.on_failed(&exchange, "read", true);
                 }
                 self.record_exchange(exchange, true);
             }
@@ -254,10 +251,6 @@ impl Runner {
 
     fn is_undisturbed(&self) -> bool {
         self.phase == Phase::Main && self.watch.as_ref().is_some_and(|watch| watch.is_quiet())
-    }
-
-    fn is_fault_free(&self) -> bool {
-        self.is_undisturbed() || matches!(self.phase, Phase::Recover | Phase::Final)
     }
 
     /// Whether the followers of this system reject requests, as far as the run has shown.

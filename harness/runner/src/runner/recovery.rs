@@ -183,7 +183,8 @@ impl Runner {
             .recovery
             .iter()
             .filter(|one| one.evidence == Some(RecoveryEvidence::Rejected));
-        for probe in followers.filter_map(|one| requests.last(Stage::Recovery, one.node)) {
+        let probes = followers.filter_map(|one| requests.last(Stage::Recovery, one.node));
+        for probe in probes.filter(|probe| !probe.is_served()) {
             if probe.is_server_error() || !requests.of(Stage::Healthy).any(|healthy| probe.repeats(healthy)) {
                 let text = format!("{} rejects requests with {}", probe.node, probe.error);
                 self.seen

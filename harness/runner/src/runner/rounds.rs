@@ -19,15 +19,17 @@ const OPENING_NS: u64 = 3_000 * MS;
 /// Its pause after an error. The cluster may still be starting.
 const ERROR_PAUSE_NS: u64 = 100 * MS;
 
-/// The part of the exam that a model gets: a closing that begins at each node.
+/// The part of the exam that a model gets: a closing for each node, which is repeated while a function fails.
 #[derive(Debug)]
 pub(super) struct Closing {
     /// The last time at which no function was failing.
     pub progress_ns: u64,
-    failing: BTreeSet<String>,
-    /// The nodes at which none has begun.
+    /// The nodes that have not passed. The closing of the last one is under way.
     nodes: Vec<Node>,
-    is_under_way: bool,
+    has_begun: bool,
+    is_repeated: bool,
+    /// The functions whose last call in it has failed.
+    failing: BTreeSet<String>,
 }
 
 fn is_served(operation: &Operation) -> bool {
@@ -107,7 +109,8 @@ impl Runner {
             progress_ns: self.now_ns,
             failing: BTreeSet::new(),
             nodes: self.serving_nodes(),
-            is_under_way: false,
+            has_begun: false,
+            is_repeated: false,
         });
         self.clock.stalled_ns = 0;
         self.continue_closing(out);
@@ -122,30 +125,43 @@ impl Runner {
         let Some(mut node) = self.node_of_next_call() else {
             return;
         };
-        let (Some(closing), Some(last)) = (&mut self.closing, self.recorder.history().operations.last())
-        else {
-            return;
-        };
-        if is_served(last) {
-            closing.failing.remove(last.f.name());
-        } else if closing.is_under_way {
-            closing.failing.insert(last.f.name().to_owned());
+        let Some(closing) = &mut self.closing else { return };
+        let requests = &self.seen.requests;
+        let last = requests.of(Stage::Comparison).max_by_key(|one| one.last_at);
+        if let Some((last, f)) = last
+            .filter(|_| closing.has_begun)
+            .and_then(|one| Some((one, one.f.clone()?)))
+        {
+            if last.is_served() {
+                closing.failing.remove(&f);
+            } else if !requests.was_rejected_before(last) {
+                closing.failing.insert(f);
+                if requests.was_served_everywhere(last) && !requests.followers_reject {
+                    node = last.node;
+                }
+            }
         }
-        if closing.failing.is_empty() {
+        if closing.failing.is_empty() && !closing.is_repeated {
             closing.progress_ns = self.now_ns;
         }
         let call = loop {
-            if !closing.is_under_way {
-                let Some(next) = closing.nodes.pop() else {
-                    return self.finish_test(out);
-                };
-                node = next;
-            }
+            let Some(&first) = closing.nodes.last() else {
+                return self.finish_test(out);
+            };
             let rng = &mut self.clients[0].workload_rng;
-            let call = self.workload.rounds().and_then(|rounds| rounds.closing_call(rng));
-            closing.is_under_way = call.is_some();
-            if let Some(call) = call {
+            if let Some(call) = self.workload.rounds().and_then(|rounds| rounds.closing_call(rng)) {
+                node = if std::mem::replace(&mut closing.has_begun, true) {
+                    node
+                } else {
+                    first
+                };
                 break call;
+            }
+            closing.has_begun = false;
+            closing.is_repeated = !std::mem::take(&mut closing.failing).is_empty();
+            if !closing.is_repeated {
+                closing.nodes.pop();
+                closing.progress_ns = self.now_ns;
             }
         };
         self.call_alone(call, node, Purpose::Comparison, out);
@@ -162,7 +178,14 @@ impl Runner {
             true => GapKind::LastingErrors,
             false => GapKind::RecoveryNotShown,
         };
-        let cause = last.and_then(|one| Some(format!("{} failed with {}", one.f.as_ref()?, one.error)));
+        let cause = last.and_then(|one| {
+            Some(format!(
+                "{} failed at {} with {}",
+                one.f.as_ref()?,
+                one.node,
+                one.error
+            ))
+        });
         let message = format!(
             "after the faults, the updates of the model could not all be made and read back: {}",
             cause.as_deref().unwrap_or("raise --recovery-limit")

@@ -10,6 +10,11 @@ tests! {
     []: the_last_updates_are_read_back,
         the_updates_of_a_model_are_read_back,
         each_update_of_a_model_has_to_succeed,
+        each_node_has_to_serve_each_update_of_a_model,
+        an_update_may_need_several_objects,
+        a_model_may_leave_a_rejection_to_the_file,
+        an_election_may_give_server_errors,
+        try_allows_a_queue_with_partitions_and_without_duplicates,
         a_rejection_is_no_violation,
         max_outage_makes_a_rejection_a_violation,
         a_former_leader_has_to_serve_again,
@@ -95,7 +100,103 @@ fn each_update_of_a_model_has_to_succeed() {
         .kill(3_000, &["n1", "n2"])
         .options("-t 3600ms --rate 100")
         .gets(2, &["lasting-errors"])
-        .prints(&["(?s)withdraw failed.*corrupt ledger"]);
+        .prints(&["(?s)withdraw failed at.*corrupt ledger"]);
+}
+
+fn each_node_has_to_serve_each_update_of_a_model() {
+    late_wallet(|call| (argument(call) == "take").then(|| Some((500, "corrupt ledger".into()))))
+        .gets(2, &["lasting-errors"])
+        .prints(&["(?s)withdraw failed at n2.*corrupt ledger"]);
+}
+
+const ORDER: &str = r#"refused = "status == 409"
+pay = "POST /pay/{{ key }}"
+ship = "POST /ship/{{ key }}"
+cancel = "POST /cancel/{{ key }}"
+stage = ["GET /stage/{{ key }}", "json"]
+[model.order]
+state = { step = 0 }
+pay = { when = "step == 0", then.step = "1" }
+ship = { when = "step == 1", then.step = "2" }
+cancel = { when = "step == 0", then.step = "3" }
+stage = { returns = "step" }"#;
+
+/// A cancelled order accepts no further update.
+fn an_update_may_need_several_objects() {
+    let store = |is_broken: bool, seed: u64| {
+        let store = Scripted::new(move |call| {
+            let mut data = call.node.data();
+            let step = data.entry(call.key.to_owned()).or_insert(0.into());
+            *step = match (call.f, step.as_u64()?) {
+                ("stage", step) => return Some((200, step.into())),
+                ("ship", _) if is_broken && call.node.is_restarted => {
+                    return Some((500, "no carrier".into()));
+                }
+                ("pay", 0) => 1.into(),
+                ("ship", 1) => 2.into(),
+                ("cancel", 0) => 3.into(),
+                _ => return Some((409, Value::Null)),
+            };
+            Some((200, true.into()))
+        });
+        one_node(store)
+            .with_client(ORDER)
+            .with_start(|node| sleep(if node.is_restarted { 1_500 } else { 0 }))
+            .kill(3_000, &["n1"])
+            .options(&format!("-t 3600ms --rate 100 --seed {seed}"))
+    };
+    for seed in 1..=3 {
+        store(false, seed).gets(0, &[]);
+        store(true, seed).gets(2, &["lasting-errors"]);
+    }
+}
+
+fn a_model_may_leave_a_rejection_to_the_file() {
+    for seed in 1..=3 {
+        example("wallet", serve)
+            .edit(r#"when = "balance >= n", "#, "")
+            .edit("refused  =", "fail =")
+            .options(&format!("--rate 100 --seed {seed}"))
+            .gets(0, &[]);
+    }
+}
+
+fn an_election_may_give_server_errors() {
+    for kill_ms in [2_000, 5_400] {
+        let store = Scripted::new(|call| match (&*call.node.name, call.node.is_restarted) {
+            (_, true) if now_ms(call) < 1_500 => Some((500, "no leader".into())),
+            ("n1", false) | ("n2", true) => call.execute(),
+            _ => Some((421, "not leader".into())),
+        });
+        store
+            .with_node("leader = 'GET /leader'")
+            .kill(kill_ms, &["n1", "n2", "n3"])
+            .options("-t 6s")
+            .gets(0, &[]);
+    }
+}
+
+fn try_allows_a_queue_with_partitions_and_without_duplicates() {
+    let store = Scripted::new(|call| {
+        if call.f == "enqueue" && count(call.node, &format!("sent {}", argument(call))) > 1 {
+            return Some((200, true.into()));
+        }
+        let (key, arguments) = (
+            &format!("{} {}", call.node.name, call.key),
+            call.arguments.clone(),
+        );
+        Call {
+            key,
+            arguments,
+            ..*call
+        }
+        .execute()
+    });
+    store
+        .with_client(
+            "enqueue = 'POST /enqueue/{{ key }}/{{ value }}'\ndequeue = ['POST /dequeue/{{ key }}', 'json']",
+        )
+        .try_gets(0, &["`enqueue` works at n1, n2 and n3"]);
 }
 
 /// Each may stand for a quota or an expired token, also if `fail` matches it.
