@@ -10,6 +10,7 @@ use perjury_core::history::access::is_ok;
 use perjury_core::{Function, History};
 use perjury_nemesis::Node;
 use perjury_runner::FinishedTest;
+use perjury_system_file::key_of;
 use perjury_verdict::requests::Stage;
 use perjury_workloads::{Gap, GapKind};
 use serde_json::{Value as Json, json};
@@ -122,7 +123,9 @@ impl ExternalCluster {
         let (known, definition) = (json!(last.completion.value), modelled(&last.f));
         let found = parts_of(&match definition {
             Some(definition) => json!(definition.history_result(result)),
-            None => history_result(f, argument, result).unwrap_or_default(),
+            None => {
+                history_result(key_of(&self.calls.workload, &last.f), argument, result).unwrap_or_default()
+            }
         });
         match definition.is_some() || known.is_array() {
             true => parts_of(&known)

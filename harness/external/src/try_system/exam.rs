@@ -7,6 +7,7 @@ use perjury_nemesis::Node;
 use perjury_runner::effects::{EffectCheck, Progress, Step, source_of};
 use perjury_runtime::{Instant, thread};
 use perjury_workloads::Call;
+use perjury_workloads::kafka::{POLL, WATCH};
 use serde_json::{Value as Json, json};
 
 use super::availability::ATTEMPT_LIMIT;
@@ -16,7 +17,6 @@ use super::{Answer, LAG_LIMIT, RETRY_PAUSE, Result, Trial};
 pub(super) const FIRST_VALUE: i64 = 500;
 
 /// How an operation did at one node.
-#[derive(PartialEq)]
 enum Examined {
     Passed,
     Unserved,
@@ -60,7 +60,8 @@ impl Trial<'_, '_> {
                 Examined::Unserved => {}
                 Examined::WithoutEffect => {
                     let text = format!("{node} acknowledged `{f}`, but a read did not show its effect");
-                    return Ok(match self.may_lag() {
+                    // A message has no deadline.
+                    return Ok(match self.may_lag() || matches!(f, "enqueue" | POLL | WATCH) {
                         true => self.report.note(&format!("{text} in {} s", LAG_LIMIT.as_secs())),
                         false => self.report.mistake(&format!(
                             "{text}\nhint: if its response was a rejection, let `ok` under [client] reject it"

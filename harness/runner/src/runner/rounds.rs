@@ -22,7 +22,7 @@ const ERROR_PAUSE_NS: u64 = 100 * MS;
 /// The part of the exam that a model gets: a closing for each node, which is repeated while a function fails.
 #[derive(Debug)]
 pub(super) struct Closing {
-    /// The last time at which no function was failing.
+    /// The time of the last success while no function was failing.
     pub progress_ns: u64,
     /// The nodes that have not passed. The closing of the last one is under way.
     nodes: Vec<Node>,
@@ -134,15 +134,15 @@ impl Runner {
         {
             if last.is_served() {
                 closing.failing.remove(&f);
+                if closing.failing.is_empty() && !closing.is_repeated {
+                    closing.progress_ns = self.now_ns;
+                }
             } else if !requests.was_rejected_before(last) {
                 closing.failing.insert(f);
                 if requests.was_served_everywhere(last) && !requests.followers_reject {
                     node = last.node;
                 }
             }
-        }
-        if closing.failing.is_empty() && !closing.is_repeated {
-            closing.progress_ns = self.now_ns;
         }
         let call = loop {
             let Some(&first) = closing.nodes.last() else {

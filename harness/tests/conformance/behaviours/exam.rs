@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::service::{example, serve};
-use super::support::{USAGE, argument, count, now_ms, one_node, sleep};
+use super::support::{Flag, USAGE, argument, count, now_ms, one_node, sleep};
 use crate::conformance::scripted::{Call, Response, Scripted};
 
 tests! {
@@ -12,6 +12,7 @@ tests! {
         each_update_of_a_model_has_to_succeed,
         each_node_has_to_serve_each_update_of_a_model,
         an_update_may_need_several_objects,
+        a_closing_ends_although_reads_are_rejected,
         a_model_may_leave_a_rejection_to_the_file,
         an_election_may_give_server_errors,
         try_allows_a_queue_with_partitions_and_without_duplicates,
@@ -109,6 +110,42 @@ fn each_node_has_to_serve_each_update_of_a_model() {
         .prints(&["(?s)withdraw failed at n2.*corrupt ledger"]);
 }
 
+/// The main phase gets that rejection too. After the restart, it begins with the first update.
+fn a_closing_ends_although_reads_are_rejected() {
+    let is_throttled = Flag::default();
+    let store = Scripted::new(move |call| {
+        if call.f != "stage" && call.node.is_restarted {
+            is_throttled.set(true);
+        }
+        match call.f == "stage" && (is_throttled.is_set() || count(call.node, "reads") == 30) {
+            true => Some((429, "slow down".into())),
+            false => serve_order(call),
+        }
+    });
+    late_orders(store).gets(2, &["recovery-not-shown"]);
+}
+
+fn late_orders(store: Scripted) -> Scripted {
+    one_node(store)
+        .with_client(ORDER)
+        .with_start(|node| sleep(if node.is_restarted { 1_500 } else { 0 }))
+        .kill(3_000, &["n1"])
+        .options("-t 3600ms --rate 100")
+}
+
+fn serve_order(call: &Call<'_>) -> Response {
+    let mut data = call.node.data();
+    let step = data.entry(call.key.to_owned()).or_insert(0.into());
+    *step = match (call.f, step.as_u64()?) {
+        ("stage", step) => return Some((200, step.into())),
+        ("pay", 0) => 1.into(),
+        ("ship", 1) => 2.into(),
+        ("cancel", 0) => 3.into(),
+        _ => return Some((409, Value::Null)),
+    };
+    Some((200, true.into()))
+}
+
 const ORDER: &str = r#"refused = "status == 409"
 pay = "POST /pay/{{ key }}"
 ship = "POST /ship/{{ key }}"
@@ -124,26 +161,14 @@ stage = { returns = "step" }"#;
 /// A cancelled order accepts no further update.
 fn an_update_may_need_several_objects() {
     let store = |is_broken: bool, seed: u64| {
-        let store = Scripted::new(move |call| {
-            let mut data = call.node.data();
-            let step = data.entry(call.key.to_owned()).or_insert(0.into());
-            *step = match (call.f, step.as_u64()?) {
-                ("stage", step) => return Some((200, step.into())),
-                ("ship", _) if is_broken && call.node.is_restarted => {
-                    return Some((500, "no carrier".into()));
-                }
-                ("pay", 0) => 1.into(),
-                ("ship", 1) => 2.into(),
-                ("cancel", 0) => 3.into(),
-                _ => return Some((409, Value::Null)),
-            };
-            Some((200, true.into()))
-        });
-        one_node(store)
-            .with_client(ORDER)
-            .with_start(|node| sleep(if node.is_restarted { 1_500 } else { 0 }))
-            .kill(3_000, &["n1"])
-            .options(&format!("-t 3600ms --rate 100 --seed {seed}"))
+        let store =
+            Scripted::new(
+                move |call| match call.f == "ship" && is_broken && call.node.is_restarted {
+                    true => Some((500, "no carrier".into())),
+                    false => serve_order(call),
+                },
+            );
+        late_orders(store).options(&format!("--seed {seed}"))
     };
     for seed in 1..=3 {
         store(false, seed).gets(0, &[]);
