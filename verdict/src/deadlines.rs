@@ -64,7 +64,8 @@ pub(crate) fn known_rejection(it: &Suspect<'_>) -> Option<String> {
 pub(crate) fn rejected(it: &Suspect<'_>) -> Option<String> {
     let is_undeclared = |one: &Exchange| {
         let is_denial = it.run.test.has_lasting_login && matches!(one.status(), Some(401 | 403));
-        one.has_rejection_status() && !is_denial && !it.run.requests.is_followers(one)
+        let is_declined = one.ending == Ending::Mismatch && it.class == Class::Degraded;
+        is_declined || one.has_rejection_status() && !is_denial && !it.run.requests.is_followers(one)
     };
     let text = format!(
         "a quota or an expired token would look the same. {QUOTA_HINT}. If followers respond so, let `fail` match it. \

@@ -13,7 +13,7 @@ use perjury_nemesis::Node;
 use perjury_verdict::requests::{Ending, Exchange, Stage};
 use perjury_verdict::{Circumstance, Failure, Incident};
 use perjury_workloads::kafka::{COMPACTED, POLL, WATCH};
-use perjury_workloads::lock::RELEASE;
+use perjury_workloads::lock::{ACQUIRE, RELEASE};
 use perjury_workloads::scan::{DELETE_RANGE, SCAN};
 use perjury_workloads::{Call, GapKind};
 
@@ -445,6 +445,8 @@ impl Runner {
                 _ if f == DELETE_RANGE => self
                     .last_exchange(series)
                     .is_some_and(|one| one.has_response() && !one.may_be_server_error()),
+                // Each request is for a new lock.
+                _ if f == ACQUIRE && !self.has_own_operations() => false,
                 // A node may keep less history than the others.
                 _ => error == PRECONDITION_FAILED || f == WATCH && error == COMPACTED,
             };

@@ -20,6 +20,7 @@ tests! {
         max_outage_makes_a_rejection_a_violation,
         a_former_leader_has_to_serve_again,
         try_reads_back_the_updates_of_each_node,
+        a_new_lock_has_to_be_granted,
         most_deletes_have_to_succeed,
         a_delete_may_conflict_with_a_recent_write,
         a_series_that_does_not_end_leaves_time_for_the_others,
@@ -277,6 +278,32 @@ fn try_reads_back_the_updates_of_each_node() {
             )],
         );
     }
+}
+
+fn a_new_lock_has_to_be_granted() {
+    let store = |is_broken: bool| {
+        let store = Scripted::new(move |call| {
+            if is_broken && call.f == "acquire" && call.node.is_restarted {
+                return Some((200, false.into()));
+            }
+            let (mut data, is_acquire) = (call.node.data(), call.f == "acquire");
+            let holder = data.entry(call.key.to_owned()).or_default();
+            let is_allowed = *holder == if is_acquire { Value::Null } else { argument(call) };
+            if is_allowed {
+                *holder = if is_acquire { argument(call) } else { Value::Null };
+            }
+            Some((200, is_allowed.into()))
+        });
+        let client = "promises = 'mutex'
+            acquire = ['POST /acquire/{{ key }}/{{ value }}', 'json']
+            release = ['POST /release/{{ key }}/{{ value }}', 'json']";
+        store
+            .with_client(client)
+            .kill(3_000, &["n3"])
+            .options("-w lock -t 4s --rate 100 --keys 10")
+    };
+    store(false).gets(0, &[]);
+    store(true).gets(2, &["rejected"]).prints(&["n3 did not recover"]);
 }
 
 fn most_deletes_have_to_succeed() {
