@@ -450,6 +450,11 @@ impl Requests {
         served.any(|(f, variant)| request.f.as_ref() == Some(f) && request.variant == *variant)
     }
 
+    /// Whether all nodes served some request of this function at the same time, in a cluster without rejecting followers.
+    pub fn needs_no_leader(&self, f: &str) -> bool {
+        !self.followers_reject && self.served_everywhere.iter().any(|(other, _)| other == f)
+    }
+
     /// Whether a node rejected its last probe while another one served, in a cluster whose followers do that.
     pub fn may_be_follower(&self, node: Node) -> bool {
         self.followers_reject

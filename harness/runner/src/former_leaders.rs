@@ -96,9 +96,7 @@ impl FormerLeaders {
         for (node, functions) in self.failures {
             for (f, Failures { count, error, .. }) in functions {
                 let probability = (1.0 - requests.earlier_share(&f)).powf(count.into());
-                let is_examined = !requests.followers_reject
-                    && !self.redirected.contains(&f)
-                    && requests.served_everywhere.iter().any(|(other, _)| *other == f);
+                let is_examined = requests.needs_no_leader(&f) && !self.redirected.contains(&f);
                 if count >= MIN_FAILURES && probability < MAX_PROBABILITY && !is_examined {
                     requests.stopped_serving.entry(node).or_insert((f, error));
                 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use perjury_core::history::access::is_served;
 use perjury_core::{Function, Operation, Outcome};
 use perjury_verdict::{Circumstance, Incident, QuietOperations};
 use perjury_workloads::{Gap, GapKind, Updates};
@@ -34,10 +35,6 @@ fn precedes(operation: &Operation, restart: &Restart) -> bool {
 
 fn ended(operation: &Operation) -> u64 {
     operation.completion.at.unwrap_or(operation.invoked).time
-}
-
-fn is_served(operation: &Operation) -> bool {
-    operation.completion.outcome == Outcome::Ok || operation.precondition_failed()
 }
 
 fn overlaps(operation: &Operation, times: &[Range<u64>]) -> bool {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use perjury_core::history::access::is_ok;
+use perjury_core::history::access::is_served;
 use perjury_core::{Operation, Outcome};
 use perjury_workloads::Call;
 use rand::seq::SliceRandom;
@@ -11,7 +11,6 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::model::Invocation;
 use crate::objects::Objects;
-use crate::opening::MAX_READS;
 
 /// It ends after this many updates for each operation, since some may need a state that it does not reach.
 const UPDATES_PER_OPERATION: usize = 6;
@@ -35,21 +34,13 @@ impl Closing {
         if !objects.all[object].exists {
             return Some(objects.issue(object, None));
         }
-        let reads = self.reads.get_or_insert_with(|| {
-            let mut reads = objects.reads(object);
-            reads.shuffle(rng);
-            reads.truncate(MAX_READS);
-            reads
-        });
+        let reads = self
+            .reads
+            .get_or_insert_with(|| objects.choose_reads(object, rng));
         if let Some(read) = reads.last() {
             return Some(objects.issue(object, Some(read)));
         }
-        let operations = objects
-            .model
-            .operations
-            .iter()
-            .filter(|one| !one.is_read())
-            .count();
+        let operations = objects.model.count_updates();
         if self.served.len() == operations || self.tried.len() >= UPDATES_PER_OPERATION * operations {
             return None;
         }
@@ -84,13 +75,11 @@ impl Closing {
         let Some(call) = objects.model.invocation_of(operation) else {
             return;
         };
-        let is_served = is_ok(operation) || operation.precondition_failed();
         if objects.model.operations[call.operation].is_read() {
-            self.reads
-                .iter_mut()
-                .filter(|_| is_served)
-                .for_each(|reads| drop(reads.pop()));
-        } else if is_served {
+            if let Some(reads) = self.reads.as_mut().filter(|_| is_served(operation)) {
+                reads.pop();
+            }
+        } else if is_served(operation) {
             self.served.insert(call.operation);
             self.reads = None;
         } else if operation.completion.outcome == Outcome::Info {

@@ -337,6 +337,10 @@ impl Model {
         ))
     }
 
+    pub(crate) fn count_updates(&self) -> usize {
+        self.operations.iter().filter(|one| !one.is_read()).count()
+    }
+
     /// Whether an object can come to refuse updates for good: nothing unconditional changes what they change.
     pub(crate) fn can_run_out(&self) -> bool {
         let changed = |has_condition| {

@@ -9,7 +9,7 @@ use perjury_core::history::access::is_ok;
 use perjury_core::{Function, Operation, Value};
 use perjury_workloads::Call;
 use rand::RngExt;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
 use crate::model::{Argument, CREATE, Definition, Failure, Invocation, Model, State};
@@ -17,6 +17,9 @@ use crate::values;
 
 /// How many calls of one operation are listed, and how many earlier ones are kept for the arguments of others.
 const MAX_CALLS: usize = 12;
+
+/// The most reads after an update that is made alone.
+const MAX_READS: usize = 3;
 
 /// Where a test gets its objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -239,6 +242,14 @@ impl Objects {
             }
         }
         calls
+    }
+
+    /// Chooses the reads that follow an update.
+    pub fn choose_reads(&mut self, object: usize, rng: &mut ChaCha8Rng) -> Vec<Invocation> {
+        let mut reads = self.reads(object);
+        reads.shuffle(rng);
+        reads.truncate(MAX_READS);
+        reads
     }
 
     /// The reads that show an object's state.

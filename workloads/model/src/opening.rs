@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use perjury_core::history::access::is_ok;
+use perjury_core::history::access::{is_ok, is_served};
 use perjury_core::words::{error_suffix, join_with_and};
 use perjury_core::{Operation, Outcome, Value};
 use perjury_workloads::Call;
@@ -16,8 +16,6 @@ use crate::objects::Objects;
 /// The number of updates, and how many of them a slow system gets in any case.
 const UPDATES: usize = 64;
 const MIN_UPDATES: usize = 16;
-/// The most reads after an update.
-pub(crate) const MAX_READS: usize = 3;
 /// It ends after this many errors.
 const MAX_ERRORS: usize = 20;
 /// An error is the system's way to refuse a call if it takes the place of this many refusals.
@@ -72,13 +70,7 @@ impl Opening {
         }
         let enough = match is_late {
             // The races need what is left of the stock.
-            _ if objects.are_fixed() && objects.model.can_run_out() => objects
-                .model
-                .operations
-                .iter()
-                .filter(|one| !one.is_read())
-                .count()
-                .max(1),
+            _ if objects.are_fixed() && objects.model.can_run_out() => objects.model.count_updates().max(1),
             true => MIN_UPDATES,
             false => UPDATES,
         };
@@ -100,9 +92,7 @@ impl Opening {
             return Ok(None);
         };
         (self.updates, self.age) = (self.updates + 1, self.age + 1);
-        self.reads = objects.reads(object);
-        self.reads.shuffle(rng);
-        self.reads.truncate(MAX_READS);
+        self.reads = objects.choose_reads(object, rng);
         Ok(Some(objects.issue(object, Some(&update))))
     }
 
@@ -160,7 +150,7 @@ impl Opening {
             self.disagreement =
                 found.unwrap_or_else(|failure| Some(objects.model.describe_failure(&failure)));
         }
-        if !is_ok(operation) && !operation.precondition_failed() {
+        if !is_served(operation) {
             self.errors += 1;
             let is_uncertain = |call: Invocation| {
                 operation.completion.outcome == Outcome::Info

@@ -12,6 +12,7 @@ mod holes;
 mod survivors;
 
 use perjury_core::anomaly::Classified;
+use perjury_core::history::access::is_served;
 use perjury_core::history::final_phase::Mark;
 use perjury_core::{Completion, Event, Finding, History, Operation, Options, Outcome, Verdict};
 
@@ -153,7 +154,7 @@ fn weaken(history: &History, survivors: &Survivors, until: u64) -> History {
 
 /// An operation whose result a crash may have undone.
 pub fn without_result(operation: &Operation) -> Operation {
-    if !is_ok(operation) && !operation.precondition_failed() {
+    if !is_served(operation) {
         return operation.clone();
     }
     let completion = &operation.completion;

@@ -136,11 +136,6 @@ impl Probed {
     }
 }
 
-/// Whether the store served the request. A compare-and-set that failed its comparison counts as served.
-fn is_answered(operation: &Operation) -> bool {
-    operation.completion.outcome == Outcome::Ok || operation.precondition_failed()
-}
-
 /// The completion time in nanoseconds, or `u64::MAX` if there is none.
 fn end_time(operation: &Operation) -> u64 {
     operation.completion.at.map_or(u64::MAX, |at| at.time)

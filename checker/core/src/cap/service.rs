@@ -5,7 +5,8 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Partition, Phase, end_time, is_answered, missed_writes, written_value};
+use super::{Partition, Phase, end_time, missed_writes, written_value};
+use crate::history::access::is_served;
 use crate::history::{Function, History, Key, Operation, Outcome};
 
 /// Availability and latency of one kind of request.
@@ -31,7 +32,7 @@ impl Served {
         let (mut asked, mut took) = (0, Vec::new());
         for operation in operations {
             asked += 1;
-            if is_answered(operation) {
+            if is_served(operation) {
                 took.push(end_time(operation) - operation.invoked.time);
             }
         }

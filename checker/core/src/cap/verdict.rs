@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 
 use super::service::{Served, is_read, measure_service, operations_on_side, service_by_phase, writes_by_key};
 use super::surviving_writes::find_fates;
-use super::{Kind, Partition, Phase, Probed, end_time, is_answered, missed_writes};
+use super::{Kind, Partition, Phase, Probed, end_time, missed_writes};
+use crate::history::access::is_served;
 use crate::history::{History, Key, Operation, Outcome};
 use crate::linearizability::Options;
 use crate::models::Cell;
@@ -127,7 +128,7 @@ impl<'h> SettledService<'h> {
         };
         let mut keys: BTreeMap<&Key, Vec<usize>> = BTreeMap::new();
         for side in sides.clone() {
-            for operation in settled(side).filter(|one| is_answered(one)) {
+            for operation in settled(side).filter(|one| is_served(one)) {
                 let Some(key) = &operation.key else { continue };
                 let served = keys.entry(key).or_default();
                 if !served.contains(&side) {
@@ -158,14 +159,14 @@ impl<'h> SettledService<'h> {
         let mut groups: BTreeMap<_, (bool, Vec<&Operation>)> = BTreeMap::new();
         for operation in &self.history.operations {
             let (served_before, later) = groups.entry((&operation.node, is_read(&operation))).or_default();
-            *served_before |= is_answered(operation) && end_time(operation) < self.partition.from;
+            *served_before |= is_served(operation) && end_time(operation) < self.partition.from;
             // Final reads count too: a node that answers them was only slow.
             if operation.invoked.time >= self.partition.settled_half(Phase::Healed).start {
                 later.push(operation);
             }
         }
         let never = |later: &[&Operation]| {
-            later.len() as u64 >= MIN_REQUESTS && !later.iter().any(|one| is_answered(one))
+            later.len() as u64 >= MIN_REQUESTS && !later.iter().any(|one| is_served(one))
         };
         groups
             .into_values()
@@ -300,7 +301,7 @@ impl<'h> SettledService<'h> {
         });
         let done = |side: &usize| {
             self.settled_operations(*side)
-                .find(|one| is_answered(one) && !is_read(one))
+                .find(|one| is_served(one) && !is_read(one))
         };
         operations.extend(on.first().and_then(done).map(words::describe_operation));
         (Kind::Cp, why, operations)
@@ -319,7 +320,7 @@ impl<'h> SettledService<'h> {
     fn find_refusals(&self, sides: impl IntoIterator<Item = usize>) -> Vec<String> {
         let refused = |side| {
             self.settled_operations(side)
-                .filter(|one| !is_answered(one))
+                .filter(|one| !is_served(one))
                 .min_by_key(is_read)
         };
         sides
@@ -335,7 +336,7 @@ impl<'h> SettledService<'h> {
         for side in self.sides() {
             for read in self
                 .settled_operations(side)
-                .filter(|one| is_read(one) && is_answered(one))
+                .filter(|one| is_read(one) && is_served(one))
             {
                 let Some(of_key) = read.key.as_ref().and_then(|key| writes.get(key)) else {
                     continue;

@@ -9,6 +9,11 @@ pub fn is_ok(operation: &Operation) -> bool {
     operation.completion.outcome == Outcome::Ok
 }
 
+/// Whether the store served the request. A failed precondition is a result too.
+pub fn is_served(operation: &Operation) -> bool {
+    is_ok(operation) || operation.precondition_failed()
+}
+
 /// The value that a successful read returned.
 pub fn read_value(operation: &Operation) -> Option<&Value> {
     (operation.f == Function::Read && is_ok(operation)).then_some(&operation.completion.value)

@@ -200,11 +200,8 @@ impl Runner {
     fn plan_series(&self, f: &str, leader: Node, needs_one: bool) -> Vec<Series> {
         let requests = &self.seen.requests;
         let share = requests.earlier_share(f);
-        let is_everywhere = !requests.followers_reject
-            && share >= 0.5
-            && requests.served_everywhere.iter().any(|(other, _)| other == f);
         let series = |node, target| Series::new(f, node, target, share, needs_one);
-        match is_everywhere {
+        match requests.needs_no_leader(f) && share >= 0.5 {
             true => Vec::from_iter(
                 self.serving_nodes()
                     .into_iter()

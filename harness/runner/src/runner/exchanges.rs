@@ -162,11 +162,13 @@ impl Runner {
         }
         let is_declined =
             exchange.ending == Ending::Fail && self.has_own_operations() && !self.followers_reject();
-        let may_be_legal = is_declined || self.workload.blocks_ms(&open.call) > 0;
         if exchange.is_served() {
             let needs_leader = self.is_update(&open.call) || self.followers_reject();
             self.former_leaders.on_served(&exchange, f, needs_leader);
-        } else if (self.is_undisturbed() || self.phase == Phase::Final) && !may_be_legal {
+        } else if (self.is_undisturbed() || self.phase == Phase::Final)
+            && !is_declined
+            && self.workload.blocks_ms(&open.call) == 0
+        {
             let is_new = self.seen.requests.is_leaders_error(&exchange);
             self.former_leaders.on_failed(&exchange, f, is_new);
         }

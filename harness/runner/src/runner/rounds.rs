@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use perjury_core::{Operation, Outcome};
+use perjury_core::history::access::is_served;
 use perjury_nemesis::Node;
 use perjury_verdict::requests::Stage;
 use perjury_verdict::{Doubt, DoubtKind};
@@ -28,12 +28,9 @@ pub(super) struct Closing {
     nodes: Vec<Node>,
     has_begun: bool,
     is_repeated: bool,
-    /// The functions whose last call in it has failed.
+    /// The functions that have been served in it, and those that have yet to make up for a failure.
+    served: BTreeSet<String>,
     failing: BTreeSet<String>,
-}
-
-fn is_served(operation: &Operation) -> bool {
-    operation.completion.outcome == Outcome::Ok || operation.precondition_failed()
 }
 
 impl Runner {
@@ -107,6 +104,7 @@ impl Runner {
     pub(super) fn begin_closing(&mut self, out: &mut Vec<Action>) {
         self.closing = Some(Closing {
             progress_ns: self.now_ns,
+            served: BTreeSet::new(),
             failing: BTreeSet::new(),
             nodes: self.serving_nodes(),
             has_begun: false,
@@ -134,6 +132,7 @@ impl Runner {
         {
             if last.is_served() {
                 closing.failing.remove(&f);
+                closing.served.insert(f);
                 if closing.failing.is_empty() && !closing.is_repeated {
                     closing.progress_ns = self.now_ns;
                 }
@@ -142,6 +141,9 @@ impl Runner {
                 if requests.was_served_everywhere(last) && !requests.followers_reject {
                     node = last.node;
                 }
+            } else if !closing.served.contains(&f) && requests.earlier_share(&f) > 0.0 {
+                // The rejection may be legal, but it leaves nothing to read back.
+                closing.failing.insert(f);
             }
         }
         let call = loop {
@@ -158,6 +160,7 @@ impl Runner {
                 break call;
             }
             closing.has_begun = false;
+            closing.served.clear();
             closing.is_repeated = !std::mem::take(&mut closing.failing).is_empty();
             if !closing.is_repeated {
                 closing.nodes.pop();

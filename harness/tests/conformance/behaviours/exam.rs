@@ -13,6 +13,7 @@ tests! {
         each_node_has_to_serve_each_update_of_a_model,
         an_update_may_need_several_objects,
         a_closing_ends_although_reads_are_rejected,
+        a_familiar_rejection_does_not_replace_an_update,
         a_model_may_leave_a_rejection_to_the_file,
         an_election_may_give_server_errors,
         try_allows_a_queue_with_partitions_and_without_duplicates,
@@ -47,11 +48,15 @@ fn late(workload: &str, respond: impl Fn(&Call<'_>) -> Option<Response> + Send +
             .flatten()
             .unwrap_or_else(|| call.execute())
     });
-    one_node(store)
-        .with_lines(OPERATIONS)
+    restart_late(one_node(store).with_lines(OPERATIONS), &["n1"]).options(&format!("-w {workload}"))
+}
+
+/// The nodes serve again only after the main phase.
+fn restart_late(store: Scripted, nodes: &[&str]) -> Scripted {
+    store
         .with_start(|node| sleep(if node.is_restarted { 1_500 } else { 0 }))
-        .kill(3_000, &["n1"])
-        .options(&format!("-t 3600ms --rate 100 -w {workload}"))
+        .kill(3_000, nodes)
+        .options("-t 3600ms --rate 100")
 }
 
 fn the_last_updates_are_read_back() {
@@ -76,10 +81,7 @@ fn late_wallet(respond: impl Fn(&Call<'_>) -> Option<Response> + Send + Sync + '
         let broken = call.node.is_restarted.then(|| respond(call));
         broken.flatten().unwrap_or_else(|| serve(call))
     });
-    store
-        .with_start(|node| sleep(if node.is_restarted { 1_500 } else { 0 }))
-        .kill(3_000, &["n2"])
-        .options("-t 3600ms --rate 100")
+    restart_late(store, &["n2"])
 }
 
 fn the_updates_of_a_model_are_read_back() {
@@ -97,10 +99,7 @@ fn each_update_of_a_model_has_to_succeed() {
             false => serve(call),
         }
     });
-    store
-        .with_start(|node| sleep(if node.is_restarted { 1_500 } else { 0 }))
-        .kill(3_000, &["n1", "n2"])
-        .options("-t 3600ms --rate 100")
+    restart_late(store, &["n1", "n2"])
         .gets(2, &["lasting-errors"])
         .prints(&["(?s)withdraw failed at.*corrupt ledger"]);
 }
@@ -126,12 +125,20 @@ fn a_closing_ends_although_reads_are_rejected() {
     late_orders(store).gets(2, &["recovery-not-shown"]);
 }
 
+fn a_familiar_rejection_does_not_replace_an_update() {
+    let store = Scripted::new(|call| {
+        match call.f == "pay" && (call.node.is_restarted || count(call.node, "payments") == 60) {
+            true => Some((423, "locked".into())),
+            false => serve_order(call),
+        }
+    });
+    late_orders(store)
+        .gets(2, &["recovery-not-shown"])
+        .prints(&["pay failed at n1"]);
+}
+
 fn late_orders(store: Scripted) -> Scripted {
-    one_node(store)
-        .with_client(ORDER)
-        .with_start(|node| sleep(if node.is_restarted { 1_500 } else { 0 }))
-        .kill(3_000, &["n1"])
-        .options("-t 3600ms --rate 100")
+    restart_late(one_node(store).with_client(ORDER), &["n1"])
 }
 
 fn serve_order(call: &Call<'_>) -> Response {
