@@ -17,12 +17,15 @@ const RELIABLE_PERCENT: u64 = 80;
 
 const QUOTA_HINT: &str = "Lower --rate, or get a token with `login` under [client]";
 
-/// The attempts at a node that got no server error, unless server errors were more frequent and went on after them.
+/// The attempts at a node that got no server error, unless server errors were more frequent and went on after any node had
+/// responded so.
 fn rejections_at<'a>(it: &Suspect<'a>, node: Node) -> impl Iterator<Item = &'a Exchange> {
     let all = it.attempts.iter().copied().filter(move |one| one.node == node);
     let errors = all.clone().filter(|one| one.is_server_error());
     all.filter(move |one| {
-        let prevails = |error: &Exchange| error.count > one.count && error.last_at > one.first_at;
+        let same = it.attempts.iter().filter(|other| other.repeats(one));
+        let first_at = same.map(|other| other.first_at).fold(one.first_at, u64::min);
+        let prevails = |error: &Exchange| error.count > one.count && error.last_at > first_at;
         !one.is_server_error() && !errors.clone().any(prevails)
     })
 }
@@ -43,10 +46,14 @@ pub(crate) fn known_rejection(it: &Suspect<'_>) -> Option<String> {
         }),
         _ => rejections(it).any(|one| one.is_refused) && it.lasting_errors().next().is_none(),
     };
+    // `ready` gets nothing that `create` kept.
+    let token = it
+        .doubt(DoubtKind::ExpiredToken)
+        .filter(|_| it.class != Class::NotReady);
     let mut nodes = it.own_attempts();
     if rejections(it).any(|one| one.ending == Ending::Unreadable) {
         Some("a response could not be interpreted".to_owned())
-    } else if let Some(doubt) = it.doubt(DoubtKind::ExpiredLogin)
+    } else if let Some(doubt) = it.doubt(DoubtKind::ExpiredLogin).or(token)
         && nodes.all(|last| rejections_at(it, last.node).any(Exchange::has_response))
     {
         Some(doubt)

@@ -167,6 +167,7 @@ pub enum DoubtKind {
     DoubtfulImage,
     NotRepeated,
     ExpiredLogin,
+    ExpiredToken,
     WrongModel,
     SharedObjects,
 }

@@ -100,6 +100,9 @@ pub struct Exchange {
     /// Whether the node denied the client's login, or throttled it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_refused: bool,
+    /// Whether the node rejected it without blaming itself, in a protocol without status codes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_declined: bool,
     /// How they ended.
     pub ending: Ending,
     /// Whether the node responded.
@@ -177,12 +180,10 @@ impl Exchange {
         self.error_words().find_map(|word| word.parse().ok())
     }
 
-    /// Whether the node responded with an error whose status code does not blame the server.
+    /// Whether the node responded with an error whose status or code does not blame the server.
     pub(crate) fn has_rejection_status(&self) -> bool {
-        self.has_response()
-            && self
-                .status()
-                .is_some_and(|status| (200..500).contains(&status) && status != REQUEST_TIMEOUT)
+        let is_rejection = |status| (200..500).contains(&status) && status != REQUEST_TIMEOUT;
+        self.has_response() && (self.is_declined || self.status().is_some_and(is_rejection))
     }
 
     /// Whether the node reported an error of its own that is neither temporary nor classified by the file, such as HTTP's 500.
@@ -194,6 +195,7 @@ impl Exchange {
     pub fn may_be_server_error(&self) -> bool {
         self.ending == Ending::Info
             && self.contact == Contact::Responded
+            && !self.is_declined
             && self.status().is_none_or(|status| status >= 500)
     }
 
@@ -220,10 +222,15 @@ impl Exchange {
             || self.ending == Ending::Fail && pairs.peek().is_some() && pairs.all(|(a, b)| a == b)
     }
 
+    /// Whether it ended like `other`, apart from its message and its latency.
+    pub fn has_status_of(&self, other: &Exchange) -> bool {
+        (self.ending, self.contact, self.status()) == (other.ending, other.contact, other.status())
+    }
+
     /// Whether it is a rejection that differs from `other` at most in its message.
     fn has_form_of(&self, other: &Exchange) -> bool {
         self.may_be_rejection()
-            && (self.ending, self.contact, self.status()) == (other.ending, other.contact, other.status())
+            && self.has_status_of(other)
             && (self.has_response() || self.is_as_fast_as(other))
     }
 
@@ -278,6 +285,7 @@ impl Requests {
                 one.contact,
                 one.is_known_size,
                 one.is_refused,
+                one.is_declined,
             )
         };
         // The history has the errors of the main phase.
@@ -355,7 +363,7 @@ impl Requests {
     }
 
     /// The same for one node. It errs on the low side if there were few requests.
-    pub fn earlier_share_at(&self, f: &str, node: Node) -> f64 {
+    fn earlier_share_at(&self, f: &str, node: Node) -> f64 {
         let own = self
             .earlier()
             .filter(|one| one.node == node && one.f.as_deref() == Some(f));
@@ -366,6 +374,22 @@ impl Requests {
         let counts = before_faults.into_iter().chain([&in_main]);
         let shares = counts.map(|(served, all)| *served as f64 / (*all + 2) as f64);
         shares.fold(0.0, f64::max)
+    }
+
+    /// The share that a node has to keep. It may always have failed more often than the other `nodes`. If it served nothing in the
+    /// main phase, it needs their lowest share, unless it has never served such a request and the file describes its rejection.
+    pub fn expected_share_at(&self, f: &str, node: Node, nodes: &[Node]) -> f64 {
+        let all = self.exchanges.iter();
+        let mut own = all.filter(|one| one.node == node && one.f.as_deref() == Some(f));
+        let is_declared = !own.clone().any(Exchange::is_served)
+            && own.any(|one| one.ending == Ending::Fail && one.may_be_rejection());
+        let others = nodes.iter().filter(|other| **other != node);
+        match self.earlier_share_at(f, node) {
+            0.0 if !is_declared => others
+                .map(|other| self.earlier_share_at(f, *other))
+                .fold(1.0, f64::min),
+            share => share,
+        }
     }
 
     /// Counts a request from before any fault.

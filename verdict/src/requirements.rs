@@ -190,7 +190,7 @@ pub(crate) static REQUIREMENTS: [Requirement; 14] = [
         },
     },
     Requirement {
-        needs: "No node stopped serving a request for good, either while it led or while two or more other nodes all serve it.",
+        needs: "No node kept failing a request, either while it led or while two or more other nodes all serve it.",
         gap: GapKind::LastingErrors,
         needs_complete_run: true,
         missing: |run| {

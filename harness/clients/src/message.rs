@@ -221,6 +221,9 @@ pub struct Details {
     /// Whether the node limits the client's rate, or its quota is used up.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_throttled: bool,
+    /// Whether the node rejected the request without blaming itself, in a protocol without status codes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_declined: bool,
     /// Why the result is no evidence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ambiguity: Option<Ambiguity>,

@@ -109,7 +109,10 @@ impl EffectCheck {
             "increment" => (read.clone(), update, Expected::Changed(Value::Nil)),
             "enqueue" => {
                 read = Some(call("dequeue", Value::Nil));
-                (None, update, Expected::Changed(Value::Nil))
+                self.written.push(value);
+                // The queue may be full.
+                let prepare = read.clone().filter(|_| std::mem::take(&mut self.was_rejected));
+                (prepare, update, Expected::Written)
             }
             "txn" => {
                 if let Some((key, value)) = last_write(&value) {
@@ -140,7 +143,10 @@ impl EffectCheck {
                     Expected::Without(value),
                 )
             }
-            RELEASE => (Some(update), call(f, value), Expected::Any),
+            RELEASE => {
+                read = Some(call(ACQUIRE, spare));
+                (Some(update), call(f, value), Expected::Any)
+            }
             WATCH | POLL => {
                 self.written.push(value);
                 (Some(update), call(f, Value::Nil), Expected::Written)
@@ -151,7 +157,7 @@ impl EffectCheck {
             }
         };
         let is_read = matches!(f, WATCH | POLL);
-        read.take_if(|_| is_read || f == RELEASE);
+        read.take_if(|_| is_read);
         self.expected = if is_read || read.is_some() {
             expected
         } else {

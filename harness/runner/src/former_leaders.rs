@@ -72,9 +72,12 @@ impl FormerLeaders {
         }
     }
 
-    /// Takes a request that failed while no fault was active. `is_new` is true for a server error where followers give another.
-    pub fn on_failed(&mut self, exchange: &Exchange, f: &str, is_new: bool) {
+    /// Takes a request that failed while no fault was active.
+    pub fn on_failed(&mut self, exchange: &Exchange, f: &str, requests: &Requests) {
         let node = exchange.responder.unwrap_or(exchange.node);
+        // A follower would redirect it, or give another error.
+        let is_new =
+            requests.is_leaders_error(exchange) || self.redirected.contains(f) && exchange.is_server_error();
         if is_new || self.leader == Some(node) {
             let failures = self
                 .failures

@@ -11,6 +11,12 @@ const TOLERANCE: f64 = 0.75;
 /// After a failure, it has to get this far ahead. A node that serves half of its former share practically never does.
 const LEAD: f64 = 24.0;
 
+/// The share that is expected even of a store that did worse before, unless its requests may conflict.
+const MIN_SHARE: f64 = 0.5;
+
+/// After failures, a series that would end at its first success needs this many in a row. One may be an undeclared rejection.
+const MAX_STREAK: u64 = 3;
+
 /// A series passes once this many of its failures have also occurred at a peer, and two more for each that has not.
 const MIN_SHARED_FAILURES: u64 = 3;
 
@@ -23,7 +29,7 @@ pub(crate) enum Target {
     Leader,
     /// A node that may reject them, but not with a new server error.
     Follower,
-    /// A node that has served them, and failed its last one. A request has failed if all other nodes then serve one.
+    /// A node that failed its last one. A request has failed unless another node then fails one in the same way.
     Suspect,
 }
 
@@ -36,6 +42,10 @@ pub(crate) struct Series {
     pub earlier_share: f64,
     /// Whether it ends at its first success, because more could fill the store or empty it.
     pub needs_one: bool,
+    /// Whether its node failed the last such request before the series.
+    pub follows_failure: bool,
+    /// The successes since the last failure.
+    streak: u64,
     pub served: u64,
     pub requests: u64,
     /// The successes beyond those that the failures call for, since the worst point.
@@ -65,6 +75,8 @@ impl Series {
             target,
             earlier_share,
             needs_one,
+            follows_failure: false,
+            streak: 0,
             served: 0,
             requests: 0,
             lead: 0.0,
@@ -98,8 +110,15 @@ impl Series {
         self.add(error.is_none());
     }
 
+    fn expected_share(&self) -> f64 {
+        let has_minimum =
+            matches!(&*self.f, "read" | "write" | "add" | "append" | "increment") && !self.needs_one;
+        self.earlier_share.max(if has_minimum { MIN_SHARE } else { 0.0 })
+    }
+
     fn add(&mut self, is_served: bool) {
-        let share = TOLERANCE * self.earlier_share;
+        let share = TOLERANCE * self.expected_share();
+        self.streak = if is_served { self.streak + 1 } else { 0 };
         self.lead = (self.lead + if is_served { 1.0 } else { -share / (1.0 - share) }).max(0.0);
         (self.served, self.requests) = (self.served + u64::from(is_served), self.requests + 1);
     }
@@ -137,16 +156,22 @@ impl Series {
         match self.is_flawless() {
             // Only a leader may serve the request, or the store's state may forbid it.
             _ if self.shared_failures >= MIN_SHARED_FAILURES + 2 * self.failures() => true,
-            _ if self.needs_one => self.served > 0,
+            _ if self.needs_one && self.follows_failure => self.streak >= MAX_STREAK,
+            _ if self.needs_one => self.streak > (self.failures() / 2).min(MAX_STREAK - 1),
             true => self.served >= enough,
-            false => self.lead >= LEAD * self.earlier_share,
+            false => self.lead >= LEAD * self.expected_share(),
         }
+    }
+
+    /// Whether it has only lacked the time to confirm its last success.
+    pub fn is_recovering(&self) -> bool {
+        self.needs_one && self.streak > 0
     }
 
     /// Whether it has failed, if its time is up.
     pub fn is_worse(&self) -> bool {
         let is_open = (self.target == Target::Suspect || self.shared_failures > 0)
             && self.failures() <= self.shared_failures.max(1);
-        !is_open && (self.served as f64) < TOLERANCE * self.earlier_share * self.requests.max(1) as f64
+        !is_open && (self.served as f64) < TOLERANCE * self.expected_share() * self.requests.max(1) as f64
     }
 }

@@ -88,6 +88,8 @@ pub struct Receipt {
     pub ambiguity: Option<Ambiguity>,
     /// Whether the node denied the client's login, or throttled it.
     pub is_refused: bool,
+    /// Whether the node rejected the request, in a protocol without status codes.
+    pub is_declined: bool,
 }
 
 /// An input of the runner.

@@ -708,8 +708,8 @@ impl Case {
             || (self.workload == Workload::Queue && self.is(Bug::LostWrite) && self.fault != None)
             // A model's update may be rejected in any state.
             || (self.workload.has_model() && self.is(Bug::NoWritesAfterRestart))
-            // Large values may have filled a leader that was never restarted.
-            || (self.is(Bug::NoWritesAfterRestart) && self.has_leader() && self.uses(Load::ValueSize))
+            // Large values may have filled a node that was never restarted.
+            || (self.is(Bug::NoWritesAfterRestart) && (self.has_leader() || self.fault == Kill) && self.uses(Load::ValueSize))
             // A quota looks the same.
             || self.rejects_writes_for_good()
             // The main phase may end before a resend is accepted.

@@ -236,6 +236,22 @@ impl History {
         matches.get(step.count - 1).copied()
     }
 
+    /// Whether a failed write of a register was sent again, and may have taken effect then. The trial of fresh keys does that.
+    fn has_retry_of(&self, failed: &Operation) -> bool {
+        let mut writes = self
+            .operations
+            .iter()
+            .filter(|it| it.f == "write" && it.outcome != "fail");
+        writes.any(|it| (&it.f, &it.key, &it.argument) == (&failed.f, &failed.key, &failed.argument))
+    }
+
+    /// Whether the store has acknowledged nothing but reads.
+    pub fn has_only_reads(&self) -> bool {
+        self.operations
+            .iter()
+            .all(|it| it.outcome != "ok" || it.f == "read")
+    }
+
     /// Whether the first message that was dequeued had not been enqueued.
     pub fn begins_with_unsent_message(&self) -> bool {
         let named = |f: &'static str| self.operations.iter().filter(move |it| it.f == f);
@@ -250,7 +266,10 @@ impl History {
                 .iter()
                 .try_fold(0, |after_ns, step| Some(self.find(step, after_ns)?.completed_ns))
                 .is_some(),
-            Witness::All(steps) => steps.iter().all(|step| self.find(step, 0).is_some()),
+            Witness::All(steps) => steps.iter().all(|step| {
+                let found = self.find(step, 0);
+                found.is_some_and(|found| found.outcome != "fail" || !self.has_retry_of(found))
+            }),
             Witness::DroppedMessage(enqueue) => {
                 let operations = self.operations.iter();
                 let in_doubt = operations.filter(|it| it.f == "dequeue" && it.outcome == "info");

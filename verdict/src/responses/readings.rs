@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use perjury_core::history::access::{elements_of, read_value};
 use perjury_core::{Function, History, Outcome};
 
 use super::groups::{Group, is_comparable};
-use super::{Meaning, Responses, is_default, is_unset};
+use super::{Meaning, Responses, VARIES, is_default, is_message, is_unset};
 
 /// A search that needs more checks than this gives up, and leaves the violation in doubt.
 const MAX_CHECKS: usize = 64;
@@ -58,13 +59,38 @@ impl<'a> Readings<'a> {
         readings
     }
 
+    /// Equivalent requests that return values in the same form count as one. Each may have got only rejections as empty results.
+    fn class_of(&self, group: &Group<'a>) -> (&'a str, usize, Meaning) {
+        let form = group.form;
+        let values = self
+            .groups
+            .iter()
+            .filter(|one| one.form.f == form.f && one.form.meaning == Meaning::Value);
+        let own = values.clone().filter(|one| one.form.variant == form.variant);
+        let alike = values.filter(|one| own.clone().any(|own| own.marks == one.marks));
+        let variant = alike.map(|one| one.form.variant).fold(form.variant, usize::min);
+        (&form.f, variant, form.meaning)
+    }
+
+    /// Whether a field that has messages had too many values to keep them apart, so that some of the group may be rejections.
+    fn is_mixed(&self, group: &Group<'_>) -> bool {
+        let peers = self
+            .groups
+            .iter()
+            .filter(|other| is_comparable(other.form, group.form));
+        let mut marks = peers.flat_map(|other| &other.marks);
+        matches!(group.form.meaning, Meaning::Nothing | Meaning::Refused)
+            && marks.any(|(path, value)| {
+                *value != VARIES
+                    && is_message(false, value)
+                    && group.marks.get(path).is_some_and(|own| *own == VARIES)
+            })
+    }
+
     fn find_classes(&self, history: &History) -> Vec<Groups> {
         let mut classes = BTreeMap::<_, Vec<usize>>::new();
-        for (index, Group { form, .. }) in self.groups.iter().enumerate() {
-            classes
-                .entry((&form.f, form.variant, form.meaning))
-                .or_default()
-                .push(index);
+        for (index, group) in self.groups.iter().enumerate() {
+            classes.entry(self.class_of(group)).or_default().push(index);
         }
         classes.retain(|_, class| {
             let mut groups = class.iter().map(|index| &self.groups[*index]);
@@ -119,7 +145,9 @@ impl<'a> Readings<'a> {
             let group = &self.groups[*index];
             !group.form.is_declared
                 && !group.operations.is_empty()
-                && (!trusted.contains(&self.kinds[*index]) || self.contrast(group, trusted).is_some())
+                && (!trusted.contains(&self.kinds[*index])
+                    || self.is_mixed(group)
+                    || self.contrast(group, trusted).is_some())
         };
         (0..self.groups.len()).filter(is_doubted).collect()
     }
@@ -199,10 +227,10 @@ impl<'a> Readings<'a> {
     }
 
     /// The group of the same class that a reading trusts, or that the file describes.
-    pub fn rival(&self, group: &Group<'_>, trusted: &Groups) -> Option<&Group<'a>> {
+    pub fn rival(&self, group: &Group<'a>, trusted: &Groups) -> Option<&Group<'a>> {
         let all = self.groups.iter().zip(&self.kinds);
-        let mut peers =
-            all.filter(|(other, _)| is_comparable(other.form, group.form) && other.marks != group.marks);
+        let mut peers = all
+            .filter(|(other, _)| self.class_of(other) == self.class_of(group) && other.marks != group.marks);
         let chosen = peers
             .clone()
             .find(|(other, kind)| other.form.is_declared || trusted.contains(kind));
@@ -216,8 +244,9 @@ impl<'a> Readings<'a> {
     }
 }
 
-/// The writes of new keys, and those of keys that had a value. A store may acknowledge them in different ways.
-fn split_writes(history: &History) -> [BTreeSet<usize>; 2] {
+/// The writes of new keys, and those of keys that had a value. A store may acknowledge them in different ways. If no read
+/// returned one of a kind, all of them may have been rejected.
+fn split_writes(history: &History) -> Vec<BTreeSet<usize>> {
     let (mut written_at, mut first, mut later) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
     for operation in &history.operations {
         let returned = (operation.completion.outcome == Outcome::Ok).then(|| operation.returned());
@@ -234,5 +263,20 @@ fn split_writes(history: &History) -> [BTreeSet<usize>; 2] {
             _ => continue,
         };
     }
+    let reads = history
+        .operations
+        .iter()
+        .filter_map(|one| Some((&one.key, read_value(one)?)));
+    let returned = BTreeSet::from_iter(reads.flat_map(|(key, value)| {
+        elements_of(value)
+            .iter()
+            .chain([value])
+            .map(move |part| (key, part))
+    }));
+    let was_read =
+        |id: &usize| returned.contains(&(&history.operations[*id].key, &history.operations[*id].argument));
     [first, later]
+        .into_iter()
+        .filter(|writes| writes.iter().any(was_read))
+        .collect()
 }

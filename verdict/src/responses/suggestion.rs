@@ -227,10 +227,12 @@ fn conditions(groups: &[Group<'_>], example: &Group<'_>, accepted: &Group<'_>) -
         let is_like = !group.form.is_declared
             && group.form.status == example.form.status
             && group.marks != accepted.marks;
-        // An overwrite may share `created: false` with a rejection, but has the other flags of a success.
+        // An overwrite may share `created: false` with a rejection, but has the other flags of a success, and no message.
         let has_accepted_flag = differences.iter().any(|(path, value)| {
             let own = group.marks.get(*path);
-            own.is_some_and(Json::is_boolean) && own != *value && own == accepted.marks.get(*path)
+            own.is_some_and(|own| own.is_boolean() || *own == "")
+                && own != *value
+                && own == accepted.marks.get(*path)
         });
         is_like && !has_accepted_flag && !shared(group).is_empty()
     });

@@ -24,6 +24,7 @@ pub fn add(run: &mut Observations, stage: Stage, node: u16, ending: Ending) {
         f: (!is_probe).then(|| "read".to_owned()),
         variant: 0,
         is_refused: false,
+        is_declined: false,
         is_known_size: true,
         ending,
         contact: Contact::Responded,

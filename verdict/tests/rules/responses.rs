@@ -56,6 +56,12 @@ fn after_rounds(steps: &[Step]) -> Vec<Step> {
     [&rounds(|_| ack())[1..], steps, &[("read", json!(30), found())]].concat()
 }
 
+fn without_field(body: &Value, name: &str) -> Value {
+    let mut body = body.clone();
+    body.as_object_mut().map(|fields| fields.remove(name));
+    body
+}
+
 fn verdict(steps: &[Step], is_declared: bool) -> Summary {
     let lines = steps.iter().flat_map(|(f, value, body)| {
         let has_failed = *f == "cas" || *value == FAILED;
@@ -85,9 +91,10 @@ fn verdict(steps: &[Step], is_declared: bool) -> Summary {
         let is_error = body["why"] == "absent";
         let form = Form {
             f: (*f).to_owned(),
+            variant: usize::from(body["is_second"] == true),
             status: if is_error { 404 } else { 200 }.into(),
             is_error,
-            body: body.clone(),
+            body: without_field(body, "is_second"),
             meaning,
             is_declared,
             ..Form::default()
@@ -288,6 +295,32 @@ fn timeouts_do_not_mark_a_new_key_because_they_hit_only_first_writes_or_only_lat
         }
         assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
     }
+}
+
+#[test]
+fn all_writes_of_new_keys_may_have_been_rejected() {
+    let new_keys = (OTHER_KEYS..).step_by(2).take(20).chain([77]);
+    let mut steps = Vec::from_iter(new_keys.map(|value| ("write", json!(value), rejection())));
+    steps.extend_from_slice(&with_lost_write(rejection())[1..]);
+    assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
+}
+
+#[test]
+fn messages_that_were_too_many_to_keep_apart_may_include_rejections() {
+    let empty = |why| ("read", Value::Null, json!({"why": why}));
+    let steps = after_rounds(&[empty("*"), empty("not now")]);
+    assert_eq!(verdict(&steps, false).outcome, RunOutcome::Unknown);
+}
+
+#[test]
+fn an_equivalent_request_may_have_got_only_rejections_as_empty_results() {
+    let second = |mut body: Value| {
+        body["is_second"] = true.into();
+        body
+    };
+    let mut steps = rounds(|_| ack());
+    steps.extend([("read", json!(30), second(found())), ("read", Value::Null, second(rejection()))]);
+    assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
 }
 
 #[test]

@@ -511,6 +511,11 @@ impl TemplateClient<'_> {
         }
         rules.variables = variables.as_ref();
         let Exchange::Answered(reply) = exchange else {
+            log.details =
+                matches!(exchange, Exchange::NotDone(error) if is_over_quota(error)).then(|| Details {
+                    is_throttled: true,
+                    ..Details::default()
+                });
             return rules.interpret(exchange).outcome;
         };
         // A login may return more tokens than it keeps, and an error quotes them.
@@ -559,11 +564,15 @@ impl TemplateClient<'_> {
             log.steps.extend(outline.flatten());
             return decision.outcome;
         }
+        let is_rejected = matches!(&decision.outcome, Outcome::Failed(_) | Outcome::Indeterminate(_))
+            && ["fail", "ok", "error-field", "rejection-field"].contains(&decision.rule);
         let (form, new_form) = self.forms.record(&sample, self.secrets).unzip();
         log.details = Some(Details {
             form,
             new_form: new_form.flatten().map(Box::new),
             is_empty,
+            is_declined: reply.kind == StatusKind::Rejected
+                || reply.status == 0 && reply.error.is_none() && is_rejected,
             ..details_of(reply)
         });
         decision.outcome
@@ -577,10 +586,16 @@ impl TemplateClient<'_> {
     }
 }
 
+/// Whether an error begins with the code of Redis for `maxmemory`, or with that of MySQL for a user's limit.
+fn is_over_quota(error: &str) -> bool {
+    matches!(error.split(' ').next(), Some("OOM" | "1226"))
+}
+
 fn details_of(reply: &Reply) -> Details {
     Details {
         is_denied: reply.kind == StatusKind::Denied,
-        is_throttled: reply.kind == StatusKind::Throttled,
+        is_throttled: reply.kind == StatusKind::Throttled
+            || reply.error.as_deref().is_some_and(is_over_quota),
         ..Details::default()
     }
 }

@@ -182,6 +182,8 @@ pub enum StatusKind {
     Locked,
     /// The login was not accepted.
     Denied,
+    /// The error blames the request, like a status from 400 to 499.
+    Rejected,
     /// The server cannot serve for the moment.
     Busy,
     /// The client has exceeded a rate or a quota.

@@ -386,6 +386,7 @@ impl Calls {
         let (form, ambiguity) = details.map_or((None, None), |details| (details.form, details.ambiguity));
         let is_refused =
             details.is_some_and(|details| details.is_denied && may_expire || details.is_throttled);
+        let is_declined = details.is_some_and(|details| details.is_declined);
         let contact = match response.responded {
             Some(true) if response.temporary => Contact::Busy,
             Some(true) => Contact::Responded,
@@ -404,6 +405,7 @@ impl Calls {
             form,
             ambiguity: is_redacted.then_some(Ambiguity::Redacted).or(ambiguity),
             is_refused,
+            is_declined,
         };
         Some((
             Input::Reported {

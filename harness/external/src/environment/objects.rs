@@ -177,7 +177,7 @@ impl Objects {
             ),
             (
                 self.is_denied && keeps && !clients.never_renews,
-                DoubtKind::ExpiredLogin,
+                DoubtKind::ExpiredToken,
                 "a token that `create` kept may have expired. If it has to stay valid, set renew_login = \"never\"",
             ),
         ];

@@ -105,6 +105,11 @@ impl Runner {
         series.extend(followers.map(|node| Series::new(last, node, Target::Follower, 0.0, true)));
         series.retain(|one| one.f != last || one.target != Target::Leader || !one.needs_one);
         series.extend(self.plan_suspects(series.iter().chain(&checks)));
+        for one in series.iter_mut().chain(&mut checks) {
+            let failed = self.baseline.failed_calls.get(&one.f);
+            one.follows_failure =
+                one.target != Target::Follower && failed.is_some_and(|nodes| nodes.contains_key(&one.node));
+        }
         self.begin_comparison(series, checks, out);
     }
 
@@ -132,8 +137,8 @@ impl Runner {
         self.options.external.as_ref().is_none_or(|one| one.reads_may_lag)
     }
 
-    /// Series for the requests that a node has served and then failed, unless they are `planned` at each node. With fewer than two
-    /// other nodes, the one that serves them may be the leader.
+    /// Series for the requests that a node failed last, unless they are `planned` at each node. With fewer than two other nodes, the
+    /// one that serves them may be the leader.
     fn plan_suspects<'s>(&self, planned: impl Iterator<Item = &'s Series> + Clone) -> Vec<Series> {
         let (requests, nodes) = (&self.seen.requests, self.serving_nodes());
         if requests.followers_reject || nodes.len() < 3 || self.restart.is_some() {
@@ -148,8 +153,7 @@ impl Runner {
                 continue;
             }
             for (node, call) in failed.iter().filter(|(node, _)| nodes.contains(node)) {
-                // It may always have failed more often than the others.
-                let share = requests.earlier_share_at(f, *node);
+                let share = requests.expected_share_at(f, *node, &nodes);
                 let is_repeatable =
                     self.is_repeatable(f) || !self.is_update(call) && self.workload.blocks_ms(call) == 0;
                 series.extend(
@@ -382,15 +386,13 @@ impl Runner {
             .as_deref()
             .filter(|error| request.call.f.name() != RELEASE || *error != PRECONDITION_FAILED);
         if let Some(error) = error {
-            if step != Some(Step::Read) {
+            // A lock is read back by acquiring it, which cannot be repeated.
+            if step != Some(Step::Read) || series.f == RELEASE {
                 check.abandon();
             }
             if step == Some(Step::Call) {
                 check.on_rejection();
-                // A queue may be full. The earlier series has compared this node with the others.
-                let is_full =
-                    series.f == "enqueue" && series.target == Target::Node && end.outcome == Outcome::Fail;
-                series.count(key, Some(error).filter(|_| !is_full), self.options.nodes);
+                series.count(key, Some(error), self.options.nodes);
             } else {
                 check.detours = check.detours.wrapping_add(1);
                 error.clone_into(&mut series.error);
@@ -438,12 +440,14 @@ impl Runner {
             let series = &mut comparison.series[position];
             let is_legal = |error: &str| match series.target {
                 Target::Follower => self.accepts_follower(series),
+                // A follower's rejection is the same at its peers.
+                Target::Suspect if series.peer.is_some() => !self.is_shared_with_peer(series),
                 // The range may be empty by now, and a store may reject that.
                 _ if f == DELETE_RANGE => self
                     .last_exchange(series)
                     .is_some_and(|one| one.has_response() && !one.may_be_server_error()),
-                // Each request is for a new lock.
-                _ if f == ACQUIRE && !self.has_own_operations() => false,
+                // Each request is for a new lock, which a peer may then take.
+                _ if f == ACQUIRE && !self.has_own_operations() && series.peer.is_none() => false,
                 // A node may keep less history than the others.
                 _ => error == PRECONDITION_FAILED || f == WATCH && error == COMPACTED,
             };
@@ -494,9 +498,22 @@ impl Runner {
     }
 
     fn last_exchange(&self, series: &Series) -> Option<&Exchange> {
+        self.last_exchange_at(series.node, &series.f)
+    }
+
+    fn last_exchange_at(&self, node: Node, f: &str) -> Option<&Exchange> {
         let all = self.seen.requests.of(Stage::Comparison);
-        let own = all.filter(|one| one.node == series.node && one.f.as_ref() == Some(&series.f));
+        let own = all.filter(|one| one.node == node && one.f.as_deref() == Some(f));
         own.max_by_key(|one| one.last_at)
+    }
+
+    /// Whether the peer that was asked has failed in the same way as the series' node.
+    fn is_shared_with_peer(&self, series: &Series) -> bool {
+        let other = series
+            .peer
+            .and_then(|peer| self.last_exchange_at(peer, &series.f));
+        let both = self.last_exchange(series).zip(other);
+        both.is_some_and(|(own, other)| own.has_status_of(other))
     }
 
     fn last_server_error(&self, series: &Series) -> Option<&Exchange> {
@@ -546,7 +563,7 @@ impl Runner {
     /// Reports the series that have not passed in time. Returns whether that makes further checks pointless.
     fn report_degraded(&mut self, comparison: &Comparison) -> bool {
         let before = (self.seen.failures.len(), self.gaps.len());
-        for series in &comparison.series {
+        for series in comparison.series.iter().filter(|one| !one.is_recovering()) {
             if series.target == Target::Follower {
                 let error = self.last_server_error(series).map(|one| one.error.clone());
                 self.seen
@@ -562,7 +579,7 @@ impl Runner {
                 self.add_gap(GapKind::LastingErrors, describe_miss(series));
             } else if series.effects.is_some() && (series.needs_one || series.requests == 0) {
                 let message = format!(
-                    "no {} succeeded after the faults on an object that was prepared for it: {}",
+                    "{} kept failing after the faults, on objects that were prepared for it: {}",
                     series.f, series.error
                 );
                 self.add_gap(GapKind::LastingErrors, message);

@@ -86,6 +86,7 @@ impl Runner {
             variant: receipt.variant,
             is_known_size: false,
             is_refused: receipt.is_refused,
+            is_declined: receipt.is_declined,
             ending,
             contact: match receipt.contact {
                 _ if !matches!(ending, Ending::Fail | Ending::Info) => Contact::Responded,
@@ -169,8 +170,7 @@ impl Runner {
             && !is_declined
             && self.workload.blocks_ms(&open.call) == 0
         {
-            let is_new = self.seen.requests.is_leaders_error(&exchange);
-            self.former_leaders.on_failed(&exchange, f, is_new);
+            self.former_leaders.on_failed(&exchange, f, &self.seen.requests);
         }
         if !exchange.is_served() {
             let failed = self.baseline.failed_calls.entry(f.to_owned()).or_default();

@@ -22,6 +22,9 @@ tests! {
         a_former_leader_has_to_serve_again,
         try_reads_back_the_updates_of_each_node,
         a_new_lock_has_to_be_granted,
+        a_node_has_to_serve_what_all_others_serve,
+        an_acknowledged_message_has_to_arrive,
+        a_queue_may_be_full,
         most_deletes_have_to_succeed,
         a_delete_may_conflict_with_a_recent_write,
         a_series_that_does_not_end_leaves_time_for_the_others,
@@ -226,9 +229,7 @@ fn try_allows_a_queue_with_partitions_and_without_duplicates() {
         .execute()
     });
     store
-        .with_client(
-            "enqueue = 'POST /enqueue/{{ key }}/{{ value }}'\ndequeue = ['POST /dequeue/{{ key }}', 'json']",
-        )
+        .with_client(QUEUE)
         .try_gets(0, &["`enqueue` works at n1, n2 and n3"]);
 }
 
@@ -311,6 +312,62 @@ fn a_new_lock_has_to_be_granted() {
     };
     store(false).gets(0, &[]);
     store(true).gets(2, &["rejected"]).prints(&["n3 did not recover"]);
+}
+
+fn a_node_has_to_serve_what_all_others_serve() {
+    let store =
+        Scripted::new(
+            |call| match call.f == "read" && call.key.starts_with('k') && call.node.name == "n2" {
+                true => Some((429, "slow down".into())),
+                false => call.execute(),
+            },
+        );
+    store
+        .options("--fresh-keys off")
+        .gets(2, &[])
+        .prints(&["(?s)n2.*slow down"]);
+}
+
+const QUEUE: &str = "enqueue = 'POST /enqueue/{{ key }}/{{ value }}'
+dequeue = ['POST /dequeue/{{ key }}', 'json']";
+
+/// The last write is accepted. Its message must not be taken for that of a later one.
+fn an_acknowledged_message_has_to_arrive() {
+    for response in [(200, true), (421, false)] {
+        let is_drained = Flag::default();
+        let store = Scripted::new(move |call| {
+            let is_empty = call.node.data().get(call.key) == Some(&json!([]));
+            if call.node.is_restarted && call.f == "dequeue" && is_empty {
+                is_drained.set(true);
+            }
+            match is_drained.is_set() && call.f == "enqueue" && count(call.node, "late") > 1 {
+                true => Some((response.0, response.1.into())),
+                false => call.execute(),
+            }
+        });
+        restart_late(store.with_lines(QUEUE), &["n1", "n2", "n3"])
+            .options("-w queue --keys 1")
+            .gets(2, &["lasting-errors"]);
+    }
+}
+
+fn a_queue_may_be_full() {
+    let store = Scripted::new(|call| {
+        let length = call
+            .node
+            .data()
+            .get(call.key)
+            .and_then(Value::as_array)
+            .map(Vec::len);
+        match call.f == "enqueue" && length >= Some(2) {
+            true => Some((421, "full".into())),
+            false => call.execute(),
+        }
+    });
+    store
+        .with_lines(QUEUE)
+        .options("-w queue --keys 1 -t 4s --rate 100")
+        .gets(0, &[]);
 }
 
 fn most_deletes_have_to_succeed() {
