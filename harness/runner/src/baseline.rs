@@ -109,6 +109,11 @@ impl Baseline {
         }
     }
 
+    /// Whether a key is among the last ones that were updated, in a test without deletes.
+    pub(crate) fn was_written(&self, key: &Key) -> bool {
+        !self.has_deletes && self.written_keys.values().any(|keys| keys.contains(key))
+    }
+
     /// A key on which a function has succeeded. It varies with `turn`, to reach every shard.
     pub(crate) fn written_key(&self, f: &str, turn: u64) -> Option<Key> {
         let keys = self.written_keys.get(f)?;

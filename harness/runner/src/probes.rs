@@ -48,6 +48,8 @@ pub(crate) struct Probes {
     pub(crate) reprobes: u32,
     /// When all nodes may next be probed for comparison.
     pub(crate) next_round_ns: u64,
+    /// The remaining rounds that look for the response to an absent key, once a read has missed a written one.
+    pub(crate) absence_rounds: Option<u32>,
 }
 
 impl Probes {
@@ -64,6 +66,7 @@ impl Probes {
             open: BTreeMap::new(),
             reprobes: 0,
             next_round_ns: 0,
+            absence_rounds: None,
         }
     }
 

@@ -1,5 +1,7 @@
 //! A series of requests after the faults, and when it shows that a node serves as well as it did.
 
+use std::collections::BTreeMap;
+
 use perjury_core::Key;
 use perjury_nemesis::Node;
 
@@ -25,7 +27,7 @@ const MIN_SHARED_FAILURES: u64 = 3;
 pub(crate) enum Target {
     /// A node that has to serve them.
     Node,
-    /// The leader of the key. A request has failed once every node has failed it.
+    /// The leader of the key. A request has failed once every node has failed it, or if its leader has changed.
     Leader,
     /// A node that may reject them, but not with a new server error.
     Follower,
@@ -52,6 +54,8 @@ pub(crate) struct Series {
     lead: f64,
     /// While it looks for the leader or asks peers: the key, and the number of nodes that have failed it.
     pub search: Option<(Key, u16)>,
+    /// The node that last served each key.
+    leaders: BTreeMap<Key, Node>,
     /// After a failure: the node that gets the next request, to show whether it would fail too.
     pub peer: Option<Node>,
     /// How often the peers have explained a failure.
@@ -81,6 +85,7 @@ impl Series {
             requests: 0,
             lead: 0.0,
             search: None,
+            leaders: BTreeMap::new(),
             peer: None,
             shared_failures: 0,
             effects: None,
@@ -89,6 +94,18 @@ impl Series {
             due_ns: Some(0),
             client: 0,
         }
+    }
+
+    /// The node for its next request.
+    pub fn choose_node(&mut self, key: &Key) -> Node {
+        if let Some(leader) = self
+            .leaders
+            .get(key)
+            .filter(|_| self.search.is_none() && self.effects.is_none())
+        {
+            self.node = *leader;
+        }
+        self.peer.unwrap_or(self.node)
     }
 
     /// Counts the result of a request for `key`, in a cluster of this size.
@@ -107,7 +124,12 @@ impl Series {
                 }
             }
         }
-        self.add(error.is_none());
+        // A leader rarely moves. Otherwise a store that mostly fails would get a try at each node.
+        let has_moved = failed > 1 && self.leaders.contains_key(key);
+        if error.is_none() {
+            self.leaders.insert(key.clone(), self.node);
+        }
+        self.add(error.is_none() && !has_moved);
     }
 
     fn expected_share(&self) -> f64 {

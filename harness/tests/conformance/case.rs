@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::conformance::breakage::{Breakage, Outage};
+use crate::conformance::breakage::{Breakage, Outage, Symptom};
 use crate::conformance::dialect::{self, Dialect};
 use crate::conformance::files::NODES;
 use crate::conformance::habit::{
@@ -599,13 +599,19 @@ impl Case {
         self.is(Bug::NoWritesAfterRestart) && self.seed.is_multiple_of(3)
     }
 
-    /// Whether a driver follows redirects without naming the node. A leader that fails until the next election then looks
-    /// like a legal outage.
+    /// Whether a driver follows redirects without naming the node, or the broken node rejects requests as followers do. A leader
+    /// that fails until the next election then looks like a legal outage.
     pub fn hides_broken_node(&self) -> bool {
+        let is_unnamed = self.uses_driver && self.has(Habit::RedirectingFollowers);
         self.breakage().is_some_and(|breakage| !breakage.is_everywhere)
-            && self.uses_driver
             && self.has(Habit::Elections)
-            && self.has(Habit::RedirectingFollowers)
+            && (is_unnamed || self.rejects_at_one_node() && self.has_leader())
+    }
+
+    /// Whether one node breaks with the rejection that the file describes.
+    pub fn rejects_at_one_node(&self) -> bool {
+        self.breakage()
+            .is_some_and(|it| !it.is_everywhere && it.symptom == Symptom::Rejection)
     }
 
     pub fn nodes(&self) -> usize {
@@ -708,8 +714,8 @@ impl Case {
             || (self.workload == Workload::Queue && self.is(Bug::LostWrite) && self.fault != None)
             // A model's update may be rejected in any state.
             || (self.workload.has_model() && self.is(Bug::NoWritesAfterRestart))
-            // Large values may have filled a node that was never restarted.
-            || (self.is(Bug::NoWritesAfterRestart) && (self.has_leader() || self.fault == Kill) && self.uses(Load::ValueSize))
+            // Large values may have filled the store.
+            || (self.is(Bug::NoWritesAfterRestart) && self.uses(Load::ValueSize))
             // A quota looks the same.
             || self.rejects_writes_for_good()
             // The main phase may end before a resend is accepted.

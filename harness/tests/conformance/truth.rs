@@ -68,6 +68,8 @@ pub enum Record {
     Witness(Witness),
     /// A request failed because the store has stopped serving its kind.
     Unserved,
+    /// A request of that kind was served before.
+    ServedBefore,
 }
 
 /// Appends to the journal. Each record starts a new line, so one that a kill cuts off does not damage the next.
@@ -88,6 +90,7 @@ pub struct Journal {
     pub started: BTreeSet<usize>,
     pub has_operations: bool,
     pub is_triggered: bool,
+    pub has_served_before: bool,
     pub witnesses: Vec<Witness>,
 }
 
@@ -101,6 +104,7 @@ impl Journal {
                 Record::FirstOperation => journal.has_operations = true,
                 Record::Triggered => journal.is_triggered = true,
                 Record::Witness(witness) => journal.witnesses.push(witness),
+                Record::ServedBefore => journal.has_served_before = true,
                 Record::Unserved => unserved += 1,
             }
         }

@@ -162,6 +162,7 @@ fn a_queue_may_refuse_messages_but_not_only_at_one_node() {
     for (refusing, expected) in [(1..4, exit::VALID), (3..4, exit::VIOLATION)] {
         let has_room = Cell::new(true);
         let finished = Scenario::of("queue").run(|now_ms, attempt| {
+            has_room.set(has_room.get() || attempt.call.f.name() == "dequeue");
             let refuses =
                 now_ms > END_MS && attempt.call.f.name() == "enqueue" && refusing.contains(&attempt.node.0);
             (refuses && (refusing.len() == 1 || !has_room.replace(false))).then(|| failed("full"))

@@ -319,7 +319,10 @@ fn an_equivalent_request_may_have_got_only_rejections_as_empty_results() {
         body
     };
     let mut steps = rounds(|_| ack());
-    steps.extend([("read", json!(30), second(found())), ("read", Value::Null, second(rejection()))]);
+    steps.extend([
+        ("read", json!(30), second(found())),
+        ("read", Value::Null, second(rejection())),
+    ]);
     assert_suggests(&steps, r#"ok = "json.fine|default(true) == true""#);
 }
 

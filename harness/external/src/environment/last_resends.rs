@@ -53,7 +53,7 @@ impl ExternalCluster {
     }
 
     fn check_resends(&mut self, updates: &[Request], finished: &FinishedTest) -> Option<Gap> {
-        let (read, mut changes) = (self.calls.read_of_state()?, 0);
+        let (read, mut changes, mut unchanged) = (self.calls.read_of_state()?, 0, 0);
         for update in updates {
             // Any other node may be a follower.
             let has_passed_exam = |node: Node| {
@@ -78,6 +78,7 @@ impl ExternalCluster {
                         // One change may be a replica that was catching up, unless it loses data.
                         changes +=
                             u32::from(parts_of(&before) != parts_of(&after)) + u32::from(lacks_data(&after));
+                        unchanged += usize::from(parts_of(&before) == parts_of(&after));
                         break;
                     }
                     Err(Unserved::Broken(error)) if has_passed_exam(node) => {
@@ -98,7 +99,15 @@ impl ExternalCluster {
                 return Some(Gap::new(GapKind::NoResends, message));
             }
         }
-        None
+        let are_the_only_ones = self
+            .calls
+            .resends
+            .counts
+            .is_some_and(|counts| counts.after_restart == 0);
+        (are_the_only_ones && unchanged < updates.len().min(2)).then(|| {
+            let message = "too few operations from before the restart were resent after it; let the first fault come later";
+            Gap::new(GapKind::NoResends, message.to_owned())
+        })
     }
 
     /// Whether a result contradicts the last read of its key in the history. Since then, the exam may have updated the key of a

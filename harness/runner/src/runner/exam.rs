@@ -262,7 +262,8 @@ impl Runner {
             (series.due_ns, series.client) = (None, client);
             comparison.next_ns = self.now_ns + self.pause_after(series);
             self.timers.set(comparison.next_ns, Timer::Final);
-            sent.push((client, call, series.peer.unwrap_or(series.node)));
+            let node = series.choose_node(&call.key);
+            sent.push((client, call, node));
             true
         });
         if comparison.series.is_empty() {

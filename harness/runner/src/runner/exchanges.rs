@@ -31,6 +31,10 @@ const MAX_REPROBES: u32 = 2;
 /// The time between two rounds of probes, during the main phase and during final reads that fail.
 const ROUND_INTERVAL_NS: u64 = 250 * MS;
 
+/// How many rounds of probes follow the first empty read of a written key, and the time between them.
+const ABSENCE_ROUNDS: u32 = 20;
+const ABSENCE_INTERVAL_NS: u64 = 50 * MS;
+
 /// How long after a node's next response it may still execute a dequeue that timed out. The checker of queues assumes the same.
 const LATE_DEQUEUE_NS: u64 = 2_000 * MS;
 
@@ -184,6 +188,9 @@ impl Runner {
         let is_like_probe = self.probes_with_writes() && open.call.value != Value::Nil;
         // A follower may know that a key is absent, and reject all other reads.
         if matches!(answer, Answer::Ok { value, .. } if found_nothing(f, value)) {
+            if receipt.form.is_some() && self.baseline.was_written(&open.call.key) {
+                self.probes.absence_rounds.get_or_insert(ABSENCE_ROUNDS);
+            }
             return self.seen.requests.record(exchange);
         }
         if let (Stage::FinalRead, "read" | READ_ONLY_TXN | SCAN, Answer::Ok { value, .. }) =
@@ -337,10 +344,17 @@ impl Runner {
     }
 
     /// Probes all nodes at once, if that is due. In the main phase, this shows whether nodes that rejected the first probes were
-    /// only starting. While final reads fail, it shows whether their nodes serve anything else.
+    /// only starting, or how an absent key is reported if all empty results so far were rejections. While final reads fail, it shows
+    /// whether their nodes serve anything else.
     pub(crate) fn probe_for_comparison(&mut self, out: &mut Vec<Action>) {
+        let rounds = self
+            .probes
+            .absence_rounds
+            .filter(|rounds| *rounds > 0 && self.is_undisturbed());
         let stage = match self.phase {
-            Phase::Main if self.followers_reject() && self.is_undisturbed() => Stage::Main,
+            Phase::Main if rounds.is_some() || self.followers_reject() && self.is_undisturbed() => {
+                Stage::Main
+            }
             Phase::Final if self.watch.is_some() && self.final_reads.is_failing() => Stage::Control,
             _ => return,
         };
@@ -348,7 +362,10 @@ impl Runner {
         if self.probes_with_writes() || self.now_ns < self.probes.next_round_ns {
             return;
         }
-        self.probes.next_round_ns = self.now_ns + ROUND_INTERVAL_NS;
+        self.probes.next_round_ns = self.now_ns + rounds.map_or(ROUND_INTERVAL_NS, |_| ABSENCE_INTERVAL_NS);
+        if let Some(rounds) = rounds {
+            self.probes.absence_rounds = Some(rounds - 1);
+        }
         for node in self.live_nodes() {
             if !self.probes.open.contains_key(&node) {
                 self.send_read_probe(node, stage, out);

@@ -168,6 +168,14 @@ impl State {
             self.records.extend([Record::Triggered, Record::Unserved]);
             return Reply::Broken(symptom);
         }
+        if self.case.rejects_at_one_node()
+            && self
+                .case
+                .breakage()
+                .is_some_and(|it| it.affects(command, &self.case))
+        {
+            self.records.push(Record::ServedBefore);
+        }
         match &*request.f {
             "scan" if self.case.workload == Workload::Scan => self.scan(command),
             "txn" if self.case.workload == Workload::TxnScan => self.range_txn(command),
