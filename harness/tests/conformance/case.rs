@@ -599,13 +599,14 @@ impl Case {
         self.is(Bug::NoWritesAfterRestart) && self.seed.is_multiple_of(3)
     }
 
-    /// Whether a driver follows redirects without naming the node, or the broken node rejects requests as followers do. A leader
-    /// that fails until the next election then looks like a legal outage.
+    /// Whether a leader that fails until the next election looks like a legal outage. It does if a driver follows redirects without
+    /// naming the node, if it rejects requests as followers do, or if it may lead only during faults.
     pub fn hides_broken_node(&self) -> bool {
         let is_unnamed = self.uses_driver && self.has(Habit::RedirectingFollowers);
         self.breakage().is_some_and(|breakage| !breakage.is_everywhere)
             && self.has(Habit::Elections)
-            && (is_unnamed || self.rejects_at_one_node() && self.has_leader())
+            && self.has_leader()
+            && (is_unnamed || self.rejects_at_one_node() || self.fault == Fault::GeneratedMix)
     }
 
     /// Whether one node breaks with the rejection that the file describes.

@@ -57,7 +57,12 @@ impl Scenario for Case {
         let truth = match witness {
             Some(_) if self.hides_broken_node() => Truth::Unproven,
             // The file allows a node that never serves such a request.
-            Some(_) if self.rejects_at_one_node() && !journal.has_served_before => Truth::Unproven,
+            Some(_)
+                if self.rejects_at_one_node()
+                    && !history.has_success_at(self.target, &journal.served_before) =>
+            {
+                Truth::Unproven
+            }
             Some(_) => Truth::Violated,
             None if journal.is_triggered => Truth::Unproven,
             None => Truth::Legal,

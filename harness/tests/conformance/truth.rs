@@ -68,8 +68,8 @@ pub enum Record {
     Witness(Witness),
     /// A request failed because the store has stopped serving its kind.
     Unserved,
-    /// A request of that kind was served before.
-    ServedBefore,
+    /// The function of a request of that kind which was served before.
+    ServedBefore(String),
 }
 
 /// Appends to the journal. Each record starts a new line, so one that a kill cuts off does not damage the next.
@@ -90,7 +90,7 @@ pub struct Journal {
     pub started: BTreeSet<usize>,
     pub has_operations: bool,
     pub is_triggered: bool,
-    pub has_served_before: bool,
+    pub served_before: BTreeSet<String>,
     pub witnesses: Vec<Witness>,
 }
 
@@ -104,7 +104,7 @@ impl Journal {
                 Record::FirstOperation => journal.has_operations = true,
                 Record::Triggered => journal.is_triggered = true,
                 Record::Witness(witness) => journal.witnesses.push(witness),
-                Record::ServedBefore => journal.has_served_before = true,
+                Record::ServedBefore(f) => drop(journal.served_before.insert(f)),
                 Record::Unserved => unserved += 1,
             }
         }
@@ -120,6 +120,7 @@ impl Journal {
 struct Event {
     time: u64,
     process: Value,
+    node: String,
     r#type: String,
     f: String,
     key: Value,
@@ -132,6 +133,7 @@ pub struct Operation {
     pub argument: Value,
     pub outcome: String,
     pub result: Value,
+    node: String,
     invoked_ns: u64,
     completed_ns: u64,
 }
@@ -190,13 +192,14 @@ impl History {
                     argument: event.value,
                     outcome: "info".to_owned(),
                     result: Value::Null,
+                    node: String::new(),
                     invoked_ns: event.time,
                     completed_ns: u64::MAX,
                 });
             } else if let Some(index) = pending.remove(&event.process.to_string()) {
                 let operation = &mut operations[index];
                 operation.outcome = event.r#type;
-                operation.result = event.value;
+                (operation.result, operation.node) = (event.value, event.node);
                 operation.completed_ns = event.time;
             }
         }
@@ -249,6 +252,12 @@ impl History {
         writes.any(|it| (&it.f, &it.key, &it.argument) == (&failed.f, &failed.key, &failed.argument))
     }
 
+    /// Whether the clients saw a node serve one of these functions.
+    pub fn has_success_at(&self, node: usize, functions: &BTreeSet<String>) -> bool {
+        let mut served = self.operations.iter().filter(|it| it.outcome == "ok");
+        served.any(|it| it.node == format!("n{node}") && functions.contains(&it.f))
+    }
+
     /// Whether the store has acknowledged nothing but reads.
     pub fn has_only_reads(&self) -> bool {
         self.operations
@@ -277,7 +286,15 @@ impl History {
             Witness::DroppedMessage(enqueue) => {
                 let operations = self.operations.iter();
                 let in_doubt = operations.filter(|it| it.f == "dequeue" && it.outcome == "info");
-                let ends = in_doubt.map(|it| it.completed_ns.max(self.last_fault_ns));
+                let resumed_ns = |doubt: &Operation| {
+                    let mut later = self
+                        .operations
+                        .iter()
+                        .filter(|it| it.invoked_ns >= doubt.completed_ns);
+                    let served = later.find(|it| it.node == doubt.node && it.outcome == "ok");
+                    served.unwrap_or(doubt).completed_ns
+                };
+                let ends = in_doubt.map(|it| resumed_ns(it).max(self.last_fault_ns));
                 let after_ns = ends.max().map_or(0, |end| end.saturating_add(LATE_DEQUEUE_NS));
                 self.find(enqueue, after_ns).is_some()
             }

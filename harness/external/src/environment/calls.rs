@@ -255,6 +255,14 @@ impl Calls {
         (keys.contains(&"read") || keys.contains(&"members")).then(|| (f.to_owned(), Json::Null))
     }
 
+    /// A result of `f` with the numbers that were padded for a driver. The built-in driver has restored them itself.
+    pub(super) fn without_padding(&self, f: &str, result: Json) -> Json {
+        match self.deliveries.driver_value_size(&self.system_file) {
+            Some(size) => padding::restore(f, result, size, || false),
+            None => result,
+        }
+    }
+
     /// Completes the request for a call. `addressed` has its id, client, node, leader, timeout and values from `setup`.
     pub(super) fn request_for(&mut self, call: &Call, addressed: Request, is_ending: bool) -> Request {
         // The argument may be an earlier result.
@@ -436,9 +444,7 @@ impl Calls {
         let (f, is_probe) = (call.f.name(), &*call.key == PROBE_KEY);
         let is_lock = f == "acquire" && self.messaging_probe().is_some();
         self.responses.has_begun |= !is_probe;
-        if let Some(size) = self.deliveries.driver_value_size(&self.system_file) {
-            response.value = padding::restore(f, response.value, size, || false);
-        }
+        response.value = self.without_padding(f, response.value);
         match Outcome::of_response(response) {
             Outcome::Ok(result) if is_lock && !is_probe && is_false(&result) => {
                 Ok(failure(PRECONDITION_FAILED))

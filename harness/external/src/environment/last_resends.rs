@@ -171,7 +171,7 @@ impl ExternalCluster {
             connection: None,
             ..update.clone()
         })?;
-        Ok([before, read(self)?])
+        Ok([before, read(self)?].map(|result| self.calls.without_padding(f, result)))
     }
 
     fn send_until_settled(&mut self, request: impl Fn(&mut Self) -> Request) -> Result<Json, Unserved> {

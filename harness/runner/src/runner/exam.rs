@@ -508,13 +508,15 @@ impl Runner {
         own.max_by_key(|one| one.last_at)
     }
 
-    /// Whether the peer that was asked has failed in the same way as the series' node.
+    /// Whether the peer that was asked has failed in the same way as the series' node. Only a rejection may differ in its message.
     fn is_shared_with_peer(&self, series: &Series) -> bool {
         let other = series
             .peer
             .and_then(|peer| self.last_exchange_at(peer, &series.f));
         let both = self.last_exchange(series).zip(other);
-        both.is_some_and(|(own, other)| own.has_status_of(other))
+        both.is_some_and(|(own, other)| {
+            own.has_status_of(other) && (!own.is_server_error() || own.repeats(other))
+        })
     }
 
     fn last_server_error(&self, series: &Series) -> Option<&Exchange> {

@@ -174,7 +174,7 @@ impl State {
                 .breakage()
                 .is_some_and(|it| it.affects(command, &self.case))
         {
-            self.records.push(Record::ServedBefore);
+            self.records.push(Record::ServedBefore(request.f.clone()));
         }
         match &*request.f {
             "scan" if self.case.workload == Workload::Scan => self.scan(command),
