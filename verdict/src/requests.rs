@@ -195,7 +195,6 @@ impl Exchange {
     pub fn may_be_server_error(&self) -> bool {
         self.ending == Ending::Info
             && self.contact == Contact::Responded
-            && !self.is_declined
             && self.status().is_none_or(|status| status >= 500)
     }
 

@@ -13,7 +13,7 @@ const TOLERANCE: f64 = 0.75;
 /// After a failure, it has to get this far ahead. A node that serves half of its former share practically never does.
 const LEAD: f64 = 24.0;
 
-/// The share that is expected even of a store that did worse before, unless its requests may conflict.
+/// The share that is expected even of a store that did worse before, unless its requests may conflict or it only limits them.
 const MIN_SHARE: f64 = 0.5;
 
 /// After failures, a series that would end at its first success needs this many in a row. One may be an undeclared rejection.
@@ -46,6 +46,8 @@ pub(crate) struct Series {
     pub needs_one: bool,
     /// Whether its node failed the last such request before the series.
     pub follows_failure: bool,
+    /// Whether it has had an error that is neither declared nor temporary.
+    pub has_errors: bool,
     /// The successes since the last failure.
     streak: u64,
     pub served: u64,
@@ -80,6 +82,7 @@ impl Series {
             earlier_share,
             needs_one,
             follows_failure: false,
+            has_errors: false,
             streak: 0,
             served: 0,
             requests: 0,
@@ -133,12 +136,14 @@ impl Series {
     }
 
     fn expected_share(&self) -> f64 {
-        let has_minimum =
-            matches!(&*self.f, "read" | "write" | "add" | "append" | "increment") && !self.needs_one;
+        let has_minimum = matches!(&*self.f, "read" | "write" | "add" | "append" | "increment")
+            && self.has_errors
+            && !self.needs_one;
         self.earlier_share.max(if has_minimum { MIN_SHARE } else { 0.0 })
     }
 
-    fn add(&mut self, is_served: bool) {
+    /// Counts a request without looking for another leader.
+    pub fn add(&mut self, is_served: bool) {
         let share = TOLERANCE * self.expected_share();
         self.streak = if is_served { self.streak + 1 } else { 0 };
         self.lead = (self.lead + if is_served { 1.0 } else { -share / (1.0 - share) }).max(0.0);
@@ -178,6 +183,8 @@ impl Series {
         match self.is_flawless() {
             // Only a leader may serve the request, or the store's state may forbid it.
             _ if self.shared_failures >= MIN_SHARED_FAILURES + 2 * self.failures() => true,
+            // More could fill the queue. The check of its effect follows, and makes room.
+            _ if self.needs_one && self.f == "enqueue" && self.effects.is_none() => self.served > 0,
             _ if self.needs_one && self.follows_failure => self.streak >= MAX_STREAK,
             _ if self.needs_one => self.streak > (self.failures() / 2).min(MAX_STREAK - 1),
             true => self.served >= enough,
@@ -187,7 +194,7 @@ impl Series {
 
     /// Whether it has only lacked the time to confirm its last success.
     pub fn is_recovering(&self) -> bool {
-        self.needs_one && self.streak > 0
+        self.needs_one && (self.streak > 1 || self.streak == 1 && self.failures() <= 2 * MAX_STREAK)
     }
 
     /// Whether it has failed, if its time is up.

@@ -586,9 +586,9 @@ impl TemplateClient<'_> {
     }
 }
 
-/// Whether an error begins with the code of Redis for `maxmemory`, or with that of MySQL for a user's limit.
+/// Whether an error begins with the code of Redis for `maxmemory`, or with one of MySQL for a user's limit.
 fn is_over_quota(error: &str) -> bool {
-    matches!(error.split(' ').next(), Some("OOM" | "1226"))
+    matches!(error.split(' ').next(), Some("OOM" | "1203" | "1226"))
 }
 
 fn details_of(reply: &Reply) -> Details {

@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, VecDeque};
 use perjury_core::history::PRECONDITION_FAILED;
 use perjury_core::{Function, Key, Outcome, Value};
 use perjury_nemesis::Node;
-use perjury_verdict::requests::{Ending, Exchange, Stage};
+use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
 use perjury_verdict::{Circumstance, Failure, Incident};
 use perjury_workloads::kafka::{COMPACTED, POLL, WATCH};
 use perjury_workloads::lock::{ACQUIRE, RELEASE};
@@ -118,11 +118,7 @@ impl Runner {
         if self.has_own_operations() || self.restart.is_some() || source_of(f, self.has_reads()).is_none() {
             return Vec::new();
         }
-        let mut all = match f {
-            // A lock may belong to the node that granted it.
-            RELEASE => vec![Series::new(f, leader, Target::Leader, 0.0, true)],
-            _ => self.plan_series(f, leader, !matches!(f, "delete" | DELETE_RANGE)),
-        };
+        let mut all = self.plan_series(f, leader, !matches!(f, "delete" | DELETE_RANGE));
         for series in &mut all {
             series.effects = Some(EffectCheck::default());
         }
@@ -388,18 +384,24 @@ impl Runner {
             .filter(|error| request.call.f.name() != RELEASE || *error != PRECONDITION_FAILED);
         if let Some(error) = error {
             // A lock is read back by acquiring it, which cannot be repeated.
-            if step != Some(Step::Read) || series.f == RELEASE {
+            let is_lock = step == Some(Step::Read) && series.f == RELEASE;
+            if step != Some(Step::Read) || is_lock {
                 check.abandon();
             }
-            if step == Some(Step::Call) {
+            if is_lock && error == PRECONDITION_FAILED {
+                check.settling += 1;
+                "the lock was still held".clone_into(&mut series.error);
+                series.add(false);
+            } else if step == Some(Step::Call) {
                 check.on_rejection();
                 series.count(key, Some(error), self.options.nodes);
             } else {
-                check.detours = check.detours.wrapping_add(1);
+                check.detours = check.detours.wrapping_add(u16::from(!is_lock));
                 error.clone_into(&mut series.error);
             }
             return PAUSE_NS;
         }
+        // A lock may belong to the node that granted it.
         if let Some(leader) = series
             .peer
             .filter(|_| step == Some(Step::Prepare) && series.f == RELEASE)
@@ -408,7 +410,9 @@ impl Runner {
         }
         check.detours = 0;
         match check.on_success(&end.value) {
-            Progress::Continues if step == Some(Step::Prepare) => return LAG_PAUSE_NS * check.settling,
+            Progress::Continues if step == Some(Step::Prepare) || series.f == RELEASE => {
+                return LAG_PAUSE_NS * check.settling;
+            }
             Progress::Continues => {}
             Progress::Passed => series.count(key, None, self.options.nodes),
             Progress::Missed => {
@@ -453,6 +457,9 @@ impl Runner {
                 _ => error == PRECONDITION_FAILED || f == WATCH && error == COMPACTED,
             };
             let error = end.error.as_deref().filter(|error| !is_legal(error));
+            series.has_errors |= self.last_exchange(series).is_some_and(|one| {
+                one.ending == Ending::Info && one.contact != Contact::Busy && !one.is_refused
+            });
             // A queue may be full.
             let is_refusal =
                 series.needs_one && end.outcome == Outcome::Fail && f != "delete" && series.new_key.is_none();

@@ -22,6 +22,8 @@ tests! {
         a_former_leader_has_to_serve_again,
         try_reads_back_the_updates_of_each_node,
         a_new_lock_has_to_be_granted,
+        a_released_lock_has_to_be_free,
+        a_store_may_limit_its_writes,
         a_node_has_to_serve_what_all_others_serve,
         an_acknowledged_message_has_to_arrive,
         a_queue_may_be_full,
@@ -288,30 +290,51 @@ fn try_reads_back_the_updates_of_each_node() {
     }
 }
 
+/// After its restart, n3 gives this result to a function, without an effect.
+fn locks(broken: &'static str, result: bool) -> Scripted {
+    let store = Scripted::new(move |call| {
+        if call.f == broken && call.node.is_restarted {
+            return Some((200, result.into()));
+        }
+        let (mut data, is_acquire) = (call.node.data(), call.f == "acquire");
+        let holder = data.entry(call.key.to_owned()).or_default();
+        let is_allowed = *holder == if is_acquire { Value::Null } else { argument(call) };
+        if is_allowed {
+            *holder = if is_acquire { argument(call) } else { Value::Null };
+        }
+        Some((200, is_allowed.into()))
+    });
+    let client = "promises = 'mutex'
+        acquire = ['POST /acquire/{{ key }}/{{ value }}', 'json']
+        release = ['POST /release/{{ key }}/{{ value }}', 'json']";
+    store
+        .with_client(client)
+        .kill(3_000, &["n3"])
+        .options("-w lock -t 4s --rate 100 --keys 10")
+}
+
 fn a_new_lock_has_to_be_granted() {
-    let store = |is_broken: bool| {
-        let store = Scripted::new(move |call| {
-            if is_broken && call.f == "acquire" && call.node.is_restarted {
-                return Some((200, false.into()));
-            }
-            let (mut data, is_acquire) = (call.node.data(), call.f == "acquire");
-            let holder = data.entry(call.key.to_owned()).or_default();
-            let is_allowed = *holder == if is_acquire { Value::Null } else { argument(call) };
-            if is_allowed {
-                *holder = if is_acquire { argument(call) } else { Value::Null };
-            }
-            Some((200, is_allowed.into()))
-        });
-        let client = "promises = 'mutex'
-            acquire = ['POST /acquire/{{ key }}/{{ value }}', 'json']
-            release = ['POST /release/{{ key }}/{{ value }}', 'json']";
-        store
-            .with_client(client)
-            .kill(3_000, &["n3"])
-            .options("-w lock -t 4s --rate 100 --keys 10")
-    };
-    store(false).gets(0, &[]);
-    store(true).gets(2, &["rejected"]).prints(&["n3 did not recover"]);
+    locks("none", false).gets(0, &[]);
+    locks("acquire", false)
+        .gets(2, &["rejected"])
+        .prints(&["n3 did not recover"]);
+}
+
+fn a_released_lock_has_to_be_free() {
+    locks("release", true)
+        .gets(2, &["lasting-errors"])
+        .prints(&["still held"]);
+}
+
+fn a_store_may_limit_its_writes() {
+    let store =
+        Scripted::new(
+            |call| match call.f == "write" && !count(call.node, "writes").is_multiple_of(4) {
+                true => Some((421, "limit".into())),
+                false => call.execute(),
+            },
+        );
+    store.options("--fresh-keys off -t 4s").gets(0, &[]);
 }
 
 fn a_node_has_to_serve_what_all_others_serve() {

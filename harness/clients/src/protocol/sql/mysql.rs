@@ -66,6 +66,7 @@ impl Session for Conn {
             {
                 "connection-refused".to_owned()
             }
+            Error::Server(answer) => format!("{} {}", answer.code, answer.message),
             error => error.to_string(),
         })
     }
