@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use perjury_core::Key;
 use perjury_nemesis::Node;
+use perjury_workloads::lock::RELEASE;
 
 use crate::effects::EffectCheck;
 
@@ -178,13 +179,18 @@ impl Series {
         self.failures() == 0
     }
 
+    /// An effect that was read back needs no confirmation, except that a lease may have ended by itself. More enqueues could
+    /// fill the queue, and the check of their effect follows.
+    fn needs_streak(&self) -> bool {
+        self.f == RELEASE || self.effects.is_none() && self.f != "enqueue"
+    }
+
     /// Whether it can end. Without a failure, that takes `enough` requests.
     pub fn has_passed(&self, enough: u64) -> bool {
         match self.is_flawless() {
             // Only a leader may serve the request, or the store's state may forbid it.
             _ if self.shared_failures >= MIN_SHARED_FAILURES + 2 * self.failures() => true,
-            // More could fill the queue. The check of its effect follows, and makes room.
-            _ if self.needs_one && self.f == "enqueue" && self.effects.is_none() => self.served > 0,
+            _ if self.needs_one && !self.needs_streak() => self.served > 0,
             _ if self.needs_one && self.follows_failure => self.streak >= MAX_STREAK,
             _ if self.needs_one => self.streak > (self.failures() / 2).min(MAX_STREAK - 1),
             true => self.served >= enough,

@@ -210,7 +210,10 @@ fn confirms_witnesses() -> Result<(), Failed> {
     assert!(!history(&[("write", 2, "ok", 1, 2), ("read", 2, "ok", 3, 4)]).contains(&stale));
 
     let dropped = Witness::DroppedMessage(step("enqueue", 7).into());
-    assert!(history(&[("dequeue", 0, "info", 1, 2), ("enqueue", 7, "ok", 5, 6)]).contains(&dropped));
+    let (lost, enqueue) = (("dequeue", 0, "info", 1, 2), ("enqueue", 7, "ok", 5, 6));
+    assert!(history(&[lost, ("write", 1, "ok", 2, 2), enqueue]).contains(&dropped));
+    // The node may have been paused until the enqueue.
+    assert!(!history(&[lost, enqueue]).contains(&dropped));
     assert!(!history(&[("enqueue", 7, "ok", 1, 2), ("dequeue", 0, "info", 5, 6)]).contains(&dropped));
     Ok(())
 }
