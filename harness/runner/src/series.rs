@@ -180,9 +180,10 @@ impl Series {
     }
 
     /// An effect that was read back needs no confirmation, except that a lease may have ended by itself. More enqueues could
-    /// fill the queue, and the check of their effect follows.
+    /// fill the queue, and the check of their effect follows. A store that limits its rate may never serve two in a row.
     fn needs_streak(&self) -> bool {
-        self.f == RELEASE || self.effects.is_none() && self.f != "enqueue"
+        let is_limited = !self.is_flawless() && !self.has_errors;
+        !is_limited && (self.f == RELEASE || self.effects.is_none() && self.f != "enqueue")
     }
 
     /// Whether it can end. Without a failure, that takes `enough` requests.

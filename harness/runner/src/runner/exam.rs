@@ -391,6 +391,7 @@ impl Runner {
             if is_lock && error == PRECONDITION_FAILED {
                 check.settling += 1;
                 "the lock was still held".clone_into(&mut series.error);
+                series.has_errors = true;
                 series.add(false);
             } else if step == Some(Step::Call) {
                 check.on_rejection();
