@@ -21,6 +21,9 @@ use super::{
 /// The length of a run whose faults do not wait for a failover.
 const RUN_SECONDS: u64 = 30;
 
+/// The time for a fault that does, and for the recovery from it.
+const LONG_FAULT_SECONDS: u64 = 20;
+
 /// At [`SATURATED_RATE`], it gives about as many operations as other runs have at most.
 const SATURATED_SECONDS: u64 = 12;
 
@@ -393,7 +396,7 @@ impl Choices {
             Schedule::Plain | Schedule::Failovers
                 if self.fails_over && (schedule == Schedule::Failovers || rng.random_bool(0.6)) =>
             {
-                (RUN_SECONDS + 10).max(4 * failover_s)
+                LONG_FAULT_SECONDS.max(2 * failover_s) * faults.len().max(2) as u64
             }
             Schedule::Plain | Schedule::Failovers | Schedule::Restarts | Schedule::PowerFailures => {
                 let intervals = if matches!(schedule, Schedule::Plain | Schedule::Failovers) {
@@ -438,7 +441,11 @@ impl Choices {
         });
         let quiet = quiet.map(|max| 2 * max + Duration::from_secs(2));
         test.interval = test.interval.max(quiet);
-        let length = Duration::from_secs(seconds).max(5 * quiet.unwrap_or_default());
+        // A fault that does not get its turn makes the run unknown.
+        let turns = test.interval.unwrap_or_default() * (faults.len() as u32 + 1);
+        let length = Duration::from_secs(seconds)
+            .max(5 * quiet.unwrap_or_default())
+            .max(turns);
         test.time_limit = Some(self.base.time_limit.unwrap_or(length));
         // A fault at a failpoint waits for the previous restart, which a high rate slows down.
         let rates = if faults.iter().any(has_failpoint) { 2 } else { 4 };

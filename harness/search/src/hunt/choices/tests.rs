@@ -208,6 +208,30 @@ fn faults_follow_the_measured_times() {
 }
 
 #[test]
+fn a_run_of_a_system_that_restarts_slowly_has_time_for_each_fault() {
+    let choices = choices();
+    let reactions = Reactions {
+        election_ms: None,
+        restart_ms: Some(4_000),
+    };
+    let recipes = (0..300).filter_map(|seed| choices.choose(seed, Schedule::Plain, &|_| 1.0));
+    let mut planned = 0;
+    for test in recipes.filter_map(|recipe| choices.test_of(&Recipe { reactions, ..recipe })) {
+        let is_main = test.nemesis.split(',').all(|name| MAIN_FAULTS.contains(&name));
+        let Some(interval) = test.interval.filter(|_| is_main) else {
+            continue;
+        };
+        let mut options = perjury_nemesis::Options::new(3, test.time_limit.unwrap().as_millis() as u64);
+        options.interval_ms = Some(interval.as_millis() as u64);
+        let rng = &mut perjury_nemesis::stream(test.seed, "nemesis");
+        let plan = perjury_nemesis::plan(&test.nemesis.parse().unwrap(), &options, rng).unwrap();
+        assert_eq!(plan.kinds().len(), test.nemesis.split(',').count(), "{test:?}");
+        planned += 1;
+    }
+    assert!(planned > 20);
+}
+
+#[test]
 fn faults_that_have_their_own_timing_get_no_ingredients() {
     for name in ["upgrade", "lagging-follower"] {
         let mut choices = choices_of("[node]\nstart = 'kv'\nleader = 'true'");
