@@ -37,8 +37,8 @@ fn rejections<'a>(it: &Suspect<'a>) -> impl Iterator<Item = &'a Exchange> {
 /// Why a node rejected the requests, if the run shows that.
 pub(crate) fn known_rejection(it: &Suspect<'_>) -> Option<String> {
     let is_legal = |one: &Exchange| {
-        let is_declined = one.ending == Ending::Fail || one.has_rejection_status();
-        one.ending == Ending::Mismatch || is_declined && it.run.test.has_own_operations
+        let is_rejection = one.ending == Ending::Fail || one.has_rejection_status();
+        one.ending == Ending::Mismatch || is_rejection && it.run.test.has_own_operations
     };
     let is_refused = match it.failure {
         Some(Failure::Outage { outage, .. }) => it.run.requests.of(Stage::Main).any(|one| {
@@ -71,8 +71,8 @@ pub(crate) fn known_rejection(it: &Suspect<'_>) -> Option<String> {
 pub(crate) fn rejected(it: &Suspect<'_>) -> Option<String> {
     let is_undeclared = |one: &Exchange| {
         let is_denial = it.run.test.has_lasting_login && matches!(one.status(), Some(401 | 403));
-        let is_declined = one.ending == Ending::Mismatch && it.class == Class::Degraded;
-        is_declined || one.has_rejection_status() && !is_denial && !it.run.requests.is_followers(one)
+        let is_mismatch = one.ending == Ending::Mismatch && it.class == Class::Degraded;
+        is_mismatch || one.has_rejection_status() && !is_denial && !it.run.requests.is_followers(one)
     };
     let text = format!(
         "a quota or an expired token would look the same. {QUOTA_HINT}. If followers respond so, let `fail` match it. \

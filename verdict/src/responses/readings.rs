@@ -81,9 +81,7 @@ impl<'a> Readings<'a> {
         let mut marks = peers.flat_map(|other| &other.marks);
         matches!(group.form.meaning, Meaning::Nothing | Meaning::Refused)
             && marks.any(|(path, value)| {
-                *value != VARIES
-                    && is_message(false, value)
-                    && group.marks.get(path).is_some_and(|own| *own == VARIES)
+                is_message(false, value) && group.marks.get(path).is_some_and(|own| *own == VARIES)
             })
     }
 
@@ -228,9 +226,8 @@ impl<'a> Readings<'a> {
 
     /// The group of the same class that a reading trusts, or that the file describes.
     pub fn rival(&self, group: &Group<'a>, trusted: &Groups) -> Option<&Group<'a>> {
-        let all = self.groups.iter().zip(&self.kinds);
-        let mut peers = all
-            .filter(|(other, _)| self.class_of(other) == self.class_of(group) && other.marks != group.marks);
+        let (all, class) = (self.groups.iter().zip(&self.kinds), self.class_of(group));
+        let mut peers = all.filter(|(other, _)| other.marks != group.marks && self.class_of(other) == class);
         let chosen = peers
             .clone()
             .find(|(other, kind)| other.form.is_declared || trusted.contains(kind));

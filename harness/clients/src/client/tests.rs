@@ -305,6 +305,25 @@ fn run(client: &str, request: Request, replies: Vec<Reply>) -> Response {
 }
 
 #[test]
+fn rejections_and_quotas_are_known_by_their_code() {
+    let coded = |code: &str| Reply::of_error(code.to_owned(), format!("{code} no"));
+    for (reply, expected) in [
+        (grpc::error_reply("FAILED_PRECONDITION", "no"), (true, false)),
+        (grpc::error_reply("RESOURCE_EXHAUSTED", "no"), (false, true)),
+        (grpc::error_reply("INTERNAL", "no"), (false, false)),
+        (coded("OOM"), (false, true)),
+        (coded("1226"), (false, true)),
+        (coded("1030"), (false, false)),
+    ] {
+        let (file, text) = ("write = 'PUT /{{ key }}/{{ value }}'", reply.text.clone());
+        let details = run(file, request_of("write"), vec![reply])
+            .details
+            .expect("details");
+        assert_eq!((details.is_declined, details.is_throttled), expected, "{text}");
+    }
+}
+
+#[test]
 fn attempts_share_the_cookies_of_their_client_without_a_login() {
     /// Gives a cookie to a client that has none, and responds with the one that it got.
     struct Guests(http::Jar);

@@ -53,7 +53,7 @@ impl ExternalCluster {
     }
 
     fn check_resends(&mut self, updates: &[Request], finished: &FinishedTest) -> Option<Gap> {
-        let (read, mut changes, mut unchanged) = (self.calls.read_of_state()?, 0, 0);
+        let (read, mut changes, mut unchanged) = (self.calls.read_of_state()?, Vec::new(), 0);
         for update in updates {
             // Any other node may be a follower.
             let has_passed_exam = |node: Node| {
@@ -75,10 +75,10 @@ impl ExternalCluster {
                             );
                             return Some(Gap::new(GapKind::StrayValue, message));
                         }
-                        // One change may be a replica that was catching up, unless it loses data.
-                        changes +=
-                            u32::from(parts_of(&before) != parts_of(&after)) + u32::from(lacks_data(&after));
-                        unchanged += usize::from(parts_of(&before) == parts_of(&after));
+                        let has_changed = parts_of(&before) != parts_of(&after);
+                        changes.extend(has_changed.then_some(&update.f));
+                        changes.extend(lacks_data(&after).then_some(&update.f));
+                        unchanged += usize::from(!has_changed);
                         break;
                     }
                     Err(Unserved::Broken(error)) if has_passed_exam(node) => {
@@ -91,13 +91,13 @@ impl ExternalCluster {
                     Err(_) => {}
                 }
             }
-            if changes > 1 {
-                let message = format!(
-                    "after the final reads, resends of `{}` from before a restart changed the data, so the system may have forgotten their IDs",
-                    update.f
-                );
-                return Some(Gap::new(GapKind::NoResends, message));
-            }
+        }
+        // One change of several may be a replica that was catching up. A loss counts twice.
+        if let Some(f) = changes.get(usize::from(unchanged > 1)) {
+            let message = format!(
+                "after the final reads, resends of `{f}` from before a restart changed the data, so the system may have forgotten their IDs"
+            );
+            return Some(Gap::new(GapKind::NoResends, message));
         }
         let are_the_only_ones = self
             .calls
