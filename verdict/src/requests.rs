@@ -126,6 +126,11 @@ impl Exchange {
         matches!(self.contact, Contact::Responded | Contact::Busy)
     }
 
+    /// When the last one was sent, at the latest.
+    pub fn sent_at(&self) -> u64 {
+        self.last_at - self.fastest_ns
+    }
+
     /// Whether it ended too soon to be a timeout.
     pub fn is_prompt(&self) -> bool {
         self.fastest_ns < PROMPT_NS
@@ -196,6 +201,11 @@ impl Exchange {
         self.ending == Ending::Info
             && self.contact == Contact::Responded
             && self.status().is_none_or(|status| status >= 500)
+    }
+
+    /// Whether it is an error that is neither declared nor temporary.
+    pub fn is_unexplained_error(&self) -> bool {
+        self.ending == Ending::Info && self.contact != Contact::Busy && !self.is_refused
     }
 
     /// Whether the node served it. A failed precondition is a result too.
@@ -376,19 +386,30 @@ impl Requests {
     }
 
     /// The share that a node has to keep. It may always have failed more often than the other `nodes`. If it served nothing in the
-    /// main phase, it needs their lowest share, unless it has never served such a request and the file describes its rejection.
+    /// main phase and they all serve such requests, it needs their lowest share.
     pub fn expected_share_at(&self, f: &str, node: Node, nodes: &[Node]) -> f64 {
-        let all = self.exchanges.iter();
-        let mut own = all.filter(|one| one.node == node && one.f.as_deref() == Some(f));
-        let is_declared = !own.clone().any(Exchange::is_served)
-            && own.any(|one| one.ending == Ending::Fail && one.may_be_rejection());
-        let others = nodes.iter().filter(|other| **other != node);
+        let mut others = nodes.iter().copied().filter(|other| *other != node);
+        let shares = others.clone().map(|other| self.earlier_share_at(f, other));
+        let lowest = shares.filter(|share| *share > 0.0).reduce(f64::min);
         match self.earlier_share_at(f, node) {
-            0.0 if !is_declared => others
-                .map(|other| self.earlier_share_at(f, *other))
-                .fold(1.0, f64::min),
+            0.0 if others.all(|other| self.has_served(f, other)) => lowest.unwrap_or(0.0),
             share => share,
         }
+    }
+
+    fn has_served(&self, f: &str, node: Node) -> bool {
+        let mut served = self
+            .exchanges
+            .iter()
+            .filter(|one| one.f.as_deref() == Some(f) && one.is_served());
+        served.any(|one| one.node == node || one.responder == Some(node))
+    }
+
+    /// Whether the file describes this rejection, and its node has never served such a request.
+    pub fn is_declared_role(&self, error: &Exchange) -> bool {
+        error.ending == Ending::Fail
+            && error.may_be_rejection()
+            && error.f.as_ref().is_some_and(|f| !self.has_served(f, error.node))
     }
 
     /// Counts a request from before any fault.
@@ -425,10 +446,10 @@ impl Requests {
             && same.any(|one| rejection.has_code_of(one))
     }
 
-    /// Whether it is a server error in a cluster whose followers reject requests in another way.
-    pub fn is_leaders_error(&self, error: &Exchange) -> bool {
+    /// Whether a node that does not lead may fail a request like this: definitely, or as a healthy follower did.
+    pub fn may_be_followers(&self, error: &Exchange) -> bool {
         let mut probes = self.of(Stage::Healthy).filter(|one| one.f.is_none());
-        self.followers_reject && error.is_server_error() && !probes.any(|healthy| error.has_code_of(healthy))
+        error.ending == Ending::Fail || self.followers_reject && probes.any(|one| error.has_code_of(one))
     }
 
     /// Whether the file classifies this rejection, and a healthy follower gave it.

@@ -180,15 +180,19 @@ impl Series {
     }
 
     /// An effect that was read back needs no confirmation, except that a lease may have ended by itself. More enqueues could
-    /// fill the queue, and the check of their effect follows. A store that limits its rate may never serve two in a row.
+    /// fill the queue, and the check of their effect follows. A store that limits its rate may never serve two in a row. None of
+    /// this applies to a suspect, whose peers serve.
     fn needs_streak(&self) -> bool {
         let is_limited = !self.is_flawless() && !self.has_errors;
-        !is_limited && (self.f == RELEASE || self.effects.is_none() && self.f != "enqueue")
+        self.target == Target::Suspect
+            || !is_limited && (self.f == RELEASE || self.effects.is_none() && self.f != "enqueue")
     }
 
     /// Whether it can end. Without a failure, that takes `enough` requests.
     pub fn has_passed(&self, enough: u64) -> bool {
         match self.is_flawless() {
+            // Its last failure is not counted yet.
+            _ if self.search.is_some() => false,
             // Only a leader may serve the request, or the store's state may forbid it.
             _ if self.shared_failures >= MIN_SHARED_FAILURES + 2 * self.failures() => true,
             _ if self.needs_one && !self.needs_streak() => self.served > 0,

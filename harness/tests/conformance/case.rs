@@ -719,8 +719,8 @@ impl Case {
             || (self.is(Bug::NoWritesAfterRestart) && self.uses(Load::ValueSize))
             // A quota looks the same.
             || self.rejects_writes_for_good()
-            // The main phase may end before a resend is accepted.
-            || (self.is(Bug::ForgetsRequestIds) && self.has(Habit::ReadOnlyAfterRestart))
+            // The main phase may end before a resend is accepted, or its resends may precede the start of the storage node.
+            || (self.is(Bug::ForgetsRequestIds) && self.has_any(&[Habit::ReadOnlyAfterRestart, Habit::StorageRole]))
             // A limit or the load may explain these.
             || self.is(Bug::EndlessCompaction)
             || self.breakage().is_some_and(|breakage| !breakage.is_total() || self.uses(Load::ValueSize))

@@ -85,9 +85,14 @@ impl Scenario for Case {
         // A correct queue with a message from an earlier run has the same history.
         let may_be_old = self.is(Bug::PhantomValue) && history.begins_with_unsent_message();
         // So has a file whose writes are wrong.
-        let never_wrote = self.is(Bug::NoWritesAfterRestart) && history.has_only_reads();
-        outcome.is_disturbed =
-            is_in_opening || may_be_old || never_wrote || !is_plain && (self.is_disturbed() || is_overloaded);
+        let never_wrote = self.is(Bug::NoWritesAfterRestart) && history.has_only_reads(false);
+        // Resends wait until the store accepts updates again.
+        let never_resent = self.is(Bug::ForgetsRequestIds) && history.has_only_reads(true);
+        outcome.is_disturbed = is_in_opening
+            || may_be_old
+            || never_wrote
+            || never_resent
+            || !is_plain && (self.is_disturbed() || is_overloaded);
         let is_cut_short = self.ending == Ending::Hunt && self.bug.is_some();
         outcome.mistake = match (truth, verdict) {
             _ if outcome.mistake.is_some() => outcome.mistake,

@@ -258,11 +258,11 @@ impl History {
         served.any(|it| it.node == format!("n{node}") && functions.contains(&it.f))
     }
 
-    /// Whether the store has acknowledged nothing but reads.
-    pub fn has_only_reads(&self) -> bool {
-        self.operations
-            .iter()
-            .all(|it| it.outcome != "ok" || it.f == "read")
+    /// Whether the store has acknowledged nothing but reads, at all or since the last fault.
+    pub fn has_only_reads(&self, since_last_fault: bool) -> bool {
+        let since_ns = if since_last_fault { self.last_fault_ns } else { 0 };
+        let mut operations = self.operations.iter().filter(|it| it.invoked_ns >= since_ns);
+        operations.all(|it| it.outcome != "ok" || it.f == "read")
     }
 
     /// Whether the first message that was dequeued had not been enqueued.

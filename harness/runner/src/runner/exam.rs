@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, VecDeque};
 use perjury_core::history::PRECONDITION_FAILED;
 use perjury_core::{Function, Key, Outcome, Value};
 use perjury_nemesis::Node;
-use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
+use perjury_verdict::requests::{Ending, Exchange, Stage};
 use perjury_verdict::{Circumstance, Failure, Incident};
 use perjury_workloads::kafka::{COMPACTED, POLL, WATCH};
 use perjury_workloads::lock::{ACQUIRE, RELEASE};
@@ -52,6 +52,8 @@ pub(super) struct Comparison {
     series: Vec<Series>,
     /// Those that follow one at a time, each with its own deadline.
     checks: VecDeque<Series>,
+    /// The functions that are examined at each node. Suspects for the others come last, and then this is `None`.
+    examined: Option<BTreeSet<String>>,
 }
 
 impl Runner {
@@ -104,7 +106,6 @@ impl Runner {
             .filter(|node| has_leader && *node != leader);
         series.extend(followers.map(|node| Series::new(last, node, Target::Follower, 0.0, true)));
         series.retain(|one| one.f != last || one.target != Target::Leader || !one.needs_one);
-        series.extend(self.plan_suspects(series.iter().chain(&checks)));
         for one in series.iter_mut().chain(&mut checks) {
             let failed = self.baseline.failed_calls.get(&one.f);
             one.follows_failure =
@@ -133,28 +134,27 @@ impl Runner {
         self.options.external.as_ref().is_none_or(|one| one.reads_may_lag)
     }
 
-    /// Series for the requests that a node failed last, unless they are `planned` at each node. With fewer than two other nodes, the
+    /// Series for the requests that a node failed last, unless they were `examined` at each node. With fewer than two other nodes, the
     /// one that serves them may be the leader.
-    fn plan_suspects<'s>(&self, planned: impl Iterator<Item = &'s Series> + Clone) -> Vec<Series> {
+    fn plan_suspects(&self, examined: &BTreeSet<String>) -> Vec<Series> {
         let (requests, nodes) = (&self.seen.requests, self.serving_nodes());
         if requests.followers_reject || nodes.len() < 3 || self.restart.is_some() {
             return Vec::new();
         }
         let mut series = Vec::new();
-        for (f, failed) in &self.baseline.failed_calls {
-            if planned
-                .clone()
-                .any(|one| one.f == *f && one.target == Target::Node)
-            {
-                continue;
-            }
+        for (f, failed) in self
+            .baseline
+            .failed_calls
+            .iter()
+            .filter(|(f, _)| !examined.contains(*f))
+        {
             for (node, call) in failed.iter().filter(|(node, _)| nodes.contains(node)) {
                 let share = requests.expected_share_at(f, *node, &nodes);
                 let is_repeatable =
                     self.is_repeatable(f) || !self.is_update(call) && self.workload.blocks_ms(call) == 0;
-                series.extend(
-                    (share > 0.0).then(|| Series::new(f, *node, Target::Suspect, share, !is_repeatable)),
-                );
+                let mut suspect = Series::new(f, *node, Target::Suspect, share, !is_repeatable);
+                suspect.follows_failure = true;
+                series.extend((share > 0.0).then_some(suspect));
             }
         }
         series
@@ -212,7 +212,13 @@ impl Runner {
     }
 
     fn begin_comparison(&mut self, series: Vec<Series>, checks: VecDeque<Series>, out: &mut Vec<Action>) {
+        let at_each_node = series
+            .iter()
+            .chain(&checks)
+            .filter(|one| one.target == Target::Node);
+        let examined = at_each_node.map(|one| one.f.clone());
         self.comparison = Some(Comparison {
+            examined: self.write_check.is_some().then(|| examined.collect()),
             began_ns: self.now_ns,
             next_ns: self.now_ns,
             series,
@@ -263,17 +269,17 @@ impl Runner {
             true
         });
         if comparison.series.is_empty() {
-            return match comparison.checks.pop_front() {
-                Some(next) => {
-                    let external = self.options.external.as_ref().filter(|_| self.reads_may_lag());
-                    let lag_ns = external.map_or(0, |one| one.convergence_ms.saturating_mul(MS));
-                    (comparison.series, comparison.began_ns) =
-                        (vec![next], self.now_ns.saturating_add(lag_ns));
-                    self.comparison = Some(comparison);
-                    self.compare(out)
-                }
-                None => self.end_comparison(out),
+            (comparison.series, comparison.began_ns) = if let Some(next) = comparison.checks.pop_front() {
+                let external = self.options.external.as_ref().filter(|_| self.reads_may_lag());
+                let lag_ns = external.map_or(0, |one| one.convergence_ms.saturating_mul(MS));
+                (vec![next], self.now_ns.saturating_add(lag_ns))
+            } else if let Some(examined) = comparison.examined.take() {
+                (self.plan_suspects(&examined), self.now_ns)
+            } else {
+                return self.end_comparison(out);
             };
+            self.comparison = Some(comparison);
+            return self.compare(out);
         }
         self.comparison = Some(comparison);
         for (client, call, node) in sent {
@@ -397,7 +403,11 @@ impl Runner {
                 check.on_rejection();
                 series.count(key, Some(error), self.options.nodes);
             } else {
-                check.detours = check.detours.wrapping_add(u16::from(!is_lock));
+                // The release would follow the lock to another node.
+                let stays = series.f == RELEASE
+                    && series.target == Target::Node
+                    && self.seen.requests.needs_no_leader(ACQUIRE);
+                check.detours = check.detours.wrapping_add(u16::from(!is_lock && !stays));
                 error.clone_into(&mut series.error);
             }
             return PAUSE_NS;
@@ -448,6 +458,13 @@ impl Runner {
                 Target::Follower => self.accepts_follower(series),
                 // A follower's rejection is the same at its peers.
                 Target::Suspect if series.peer.is_some() => !self.is_shared_with_peer(series),
+                Target::Suspect
+                    if self
+                        .last_exchange(series)
+                        .is_some_and(|one| self.seen.requests.is_declared_role(one)) =>
+                {
+                    true
+                }
                 // The range may be empty by now, and a store may reject that.
                 _ if f == DELETE_RANGE => self
                     .last_exchange(series)
@@ -458,9 +475,9 @@ impl Runner {
                 _ => error == PRECONDITION_FAILED || f == WATCH && error == COMPACTED,
             };
             let error = end.error.as_deref().filter(|error| !is_legal(error));
-            series.has_errors |= self.last_exchange(series).is_some_and(|one| {
-                one.ending == Ending::Info && one.contact != Contact::Busy && !one.is_refused
-            });
+            series.has_errors |= self
+                .last_exchange(series)
+                .is_some_and(Exchange::is_unexplained_error);
             // A queue may be full.
             let is_refusal =
                 series.needs_one && end.outcome == Outcome::Fail && f != "delete" && series.new_key.is_none();
@@ -484,7 +501,7 @@ impl Runner {
             series.due_ns = Some(due_ns);
             self.timers.set(due_ns, Timer::Final);
             let enough = match self.restart {
-                _ if self.now_ns >= comparison.began_ns + SLOW_NS => 1,
+                _ if self.now_ns >= comparison.began_ns + SLOW_NS && !series.has_errors => 1,
                 Some(_) => REQUESTS_IN_RESTART,
                 None => REQUESTS,
             };
@@ -496,6 +513,7 @@ impl Runner {
                 self.add_gap(GapKind::LastingErrors, describe_miss(series));
                 comparison.series.clear();
                 comparison.checks.clear();
+                comparison.examined = None;
             } else if series.has_passed(enough) {
                 let series = comparison.series.remove(position);
                 if series.target != Target::Suspect && series.effects.is_none() {

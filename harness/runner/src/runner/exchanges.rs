@@ -165,16 +165,17 @@ impl Runner {
                 .unreadable_without_fault
                 .insert(open.call.f.name().to_owned());
         }
-        let is_declined =
+        let may_be_refusal =
             exchange.ending == Ending::Fail && self.has_own_operations() && !self.followers_reject();
         if exchange.is_served() {
             let needs_leader = self.is_update(&open.call) || self.followers_reject();
             self.former_leaders.on_served(&exchange, f, needs_leader);
-        } else if (self.is_undisturbed() || self.phase == Phase::Final)
-            && !is_declined
-            && self.workload.blocks_ms(&open.call) == 0
+        } else if self.met_no_fault(&exchange)
+            && !may_be_refusal
+            && (exchange.has_response() || self.workload.blocks_ms(&open.call) == 0)
         {
-            self.former_leaders.on_failed(&exchange, f, &self.seen.requests);
+            self.former_leaders
+                .on_failed(&exchange, f, &self.seen.requests, self.is_leader_idle());
         }
         if !exchange.is_served() {
             let failed = self.baseline.failed_calls.entry(f.to_owned()).or_default();
@@ -188,8 +189,9 @@ impl Runner {
         let is_like_probe = self.probes_with_writes() && open.call.value != Value::Nil;
         // A follower may know that a key is absent, and reject all other reads.
         if matches!(answer, Answer::Ok { value, .. } if found_nothing(f, value)) {
-            if receipt.form.is_some() && self.baseline.was_written(&open.call.key) {
-                self.probes.absence_rounds.get_or_insert(ABSENCE_ROUNDS);
+            let is_first = self.probes.absence_rounds.is_none();
+            if is_first && receipt.form.is_some() && self.baseline.was_written(&open.call.key) {
+                self.probes.absence_rounds = Some(ABSENCE_ROUNDS);
             }
             return self.seen.requests.record(exchange);
         }
@@ -225,8 +227,16 @@ impl Runner {
             // A response that follows the deadline is no evidence about it.
             if stage != Stage::Recovery || self.phase == Phase::Recover {
                 let exchange = self.exchange(stage, node, &window_ns, answer, receipt);
-                if exchange.is_served() && self.followers_reject() {
-                    self.former_leaders.on_served(&exchange, PROBE_KEY, true);
+                if exchange.is_served() {
+                    let needs_leader = self.followers_reject();
+                    self.former_leaders.on_served(&exchange, PROBE_KEY, needs_leader);
+                } else if self.met_no_fault(&exchange) {
+                    self.former_leaders.on_failed(
+                        &exchange,
+                        PROBE_KEY,
+                        &self.seen.requests,
+                        self.is_leader_idle(),
+                    );
                 }
                 self.record_exchange(exchange, true);
             }
@@ -260,6 +270,18 @@ impl Runner {
 
     fn is_undisturbed(&self) -> bool {
         self.phase == Phase::Main && self.watch.as_ref().is_some_and(|watch| watch.is_quiet())
+    }
+
+    /// Whether no fault was active during a request.
+    fn met_no_fault(&self, exchange: &Exchange) -> bool {
+        let is_over = |fault: &FaultRecord| fault.healed_at <= Some(exchange.sent_at());
+        (matches!(self.phase, Phase::Recover | Phase::Final) || self.is_undisturbed())
+            && self.faults.records().iter().all(is_over)
+    }
+
+    /// A node that has recovered gets no more probes.
+    fn is_leader_idle(&self) -> bool {
+        self.phase == Phase::Recover && self.probes.first_served_ns().is_some()
     }
 
     /// Whether the followers of this system reject requests, as far as the run has shown.
@@ -344,18 +366,21 @@ impl Runner {
     }
 
     /// Probes all nodes at once, if that is due. In the main phase, this shows whether nodes that rejected the first probes were
-    /// only starting, or how an absent key is reported if all empty results so far were rejections. While final reads fail, it shows
-    /// whether their nodes serve anything else.
+    /// only starting. While final reads fail, it shows whether their nodes serve anything else. After an empty read, it shows how
+    /// an absent key is reported if all empty results so far were rejections.
     pub(crate) fn probe_for_comparison(&mut self, out: &mut Vec<Action>) {
+        let examines_reads = self.comparison.is_some() && self.write_check.is_none();
         let rounds = self
             .probes
             .absence_rounds
-            .filter(|rounds| *rounds > 0 && self.is_undisturbed());
+            .filter(|rounds| *rounds > 0 && (self.is_undisturbed() || examines_reads));
         let stage = match self.phase {
             Phase::Main if rounds.is_some() || self.followers_reject() && self.is_undisturbed() => {
                 Stage::Main
             }
-            Phase::Final if self.watch.is_some() && self.final_reads.is_failing() => Stage::Control,
+            Phase::Final if rounds.is_some() || self.watch.is_some() && self.final_reads.is_failing() => {
+                Stage::Control
+            }
             _ => return,
         };
         // The probe of a queue could take a message.

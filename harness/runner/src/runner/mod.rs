@@ -288,6 +288,7 @@ impl Runner {
                     (&mut self.watch, self.faults.resolved(id), &result)
                 {
                     watch.on_injected(self.now_ns, id, fault);
+                    self.former_leaders.on_reported(None, self.now_ns);
                 }
                 self.with_faults(out, |faults, out| faults.on_injected(id, result, out))
             }
@@ -371,11 +372,9 @@ impl Runner {
         }
         self.counter.on_view(&view, self.phase == Phase::Main);
         if let Some(watch) = &mut self.watch {
-            watch.on_leader(
-                self.now_ns,
-                view.leader.map(|(node, _)| node),
-                self.phase == Phase::Main,
-            );
+            let leader = view.leader.map(|(node, _)| node);
+            watch.on_leader(self.now_ns, leader, self.phase == Phase::Main);
+            self.former_leaders.on_reported(leader, self.now_ns);
         }
         out.push(Action::Notice(Notice::View {
             at: self.now_ns,

@@ -10,7 +10,8 @@ tests! {
         steps_may_share_an_idempotency_key,
         a_missing_key_counts_if_the_session_still_works,
         a_new_login_does_not_hide_a_short_loss,
-        a_guest_may_see_a_count_of_zero;
+        a_guest_may_see_a_count_of_zero,
+        the_first_miss_may_be_a_rejection_after_the_last_fault;
 }
 
 fn a_later_step_may_miss_a_replaced_version() {
@@ -107,4 +108,25 @@ fn a_guest_may_see_a_count_of_zero() {
     store
         .options("-t 5s --rate 100 -w counter --fresh-keys off")
         .gets(0, &[]);
+}
+
+/// Before the restart, no read shows how the store reports an absent key.
+fn the_first_miss_may_be_a_rejection_after_the_last_fault() {
+    let store = Scripted::new(|call| {
+        let response = call.execute()?;
+        let is_loading = match call.node.is_restarted {
+            true => count(call.node, "reads") <= 3,
+            false => response.1.is_null(),
+        };
+        match call.f {
+            "read" if is_loading => Some((200, json!({"state": "loading"}))),
+            "read" => Some((200, json!({"value": response.1}))),
+            _ => Some(response),
+        }
+    });
+    one_node(store)
+        .edit(r#""json"]"#, r#""json.value"]"#)
+        .options("--rate 100 --keys 3 --fresh-keys off")
+        .kill(1500, &["n1"])
+        .gets(2, &["unusual-responses"]);
 }

@@ -20,11 +20,13 @@ tests! {
         a_rejection_is_no_violation,
         max_outage_makes_a_rejection_a_violation,
         a_former_leader_has_to_serve_again,
+        so_has_a_leader_that_served_nothing,
         try_reads_back_the_updates_of_each_node,
         a_new_lock_has_to_be_granted,
         a_released_lock_has_to_be_free,
         a_store_may_limit_its_writes,
         a_node_has_to_serve_what_all_others_serve,
+        a_declared_rejection_does_not_cover_other_errors,
         an_acknowledged_message_has_to_arrive,
         a_queue_may_be_full,
         most_deletes_have_to_succeed,
@@ -271,6 +273,31 @@ fn a_former_leader_has_to_serve_again() {
         .prints(&["(?s)n1 has stopped serving delete.*corrupt index"]);
 }
 
+/// n2 leads for two seconds, between n1 and n3. Only probes reach it if the main phase has ended.
+fn so_has_a_leader_that_served_nothing() {
+    for (status, from_ms) in [(200, 2_000), (500, 4_400), (503, 2_000), (503, 4_400)] {
+        let store = Scripted::new(move |call| {
+            let term = now_ms(call).checked_sub(from_ms).map(|ms| ms / 2_000);
+            match (&*call.node.name, term) {
+                ("n2", Some(0)) if call.f != "leader" => Some((status, json!({"error": "corrupt index"}))),
+                ("n1", None) | ("n2", Some(0)) | ("n3", Some(1..)) => call.execute(),
+                _ => Some((421, "not leader".into())),
+            }
+        });
+        // A node that does not lead yet may give a temporary error too.
+        let line = if status == 503 {
+            "leader = 'GET /leader'"
+        } else {
+            ""
+        };
+        store
+            .with_node(line)
+            .options("-t 4s")
+            .gets(2, &["lasting-errors"])
+            .prints(&["(?s)n2 has stopped serving .*corrupt index"]);
+    }
+}
+
 fn try_reads_back_the_updates_of_each_node() {
     let store = |f: &'static str| {
         let store = Scripted::new(move |call| match call.f == f && call.node.name == "n3" {
@@ -349,6 +376,19 @@ fn a_node_has_to_serve_what_all_others_serve() {
         .options("--fresh-keys off")
         .gets(2, &[])
         .prints(&["(?s)n2.*slow down"]);
+}
+
+fn a_declared_rejection_does_not_cover_other_errors() {
+    let store = |later_status| {
+        Scripted::new(move |call| match call.f == "write" && call.node.name == "n3" {
+            true if count(call.node, "rejected") < 3 => Some((421, "read-only".into())),
+            true => Some((later_status, "read-only".into())),
+            false => call.execute(),
+        })
+        .options("--fresh-keys off")
+    };
+    store(421).gets(0, &[]);
+    store(503).gets(2, &["lasting-errors"]);
 }
 
 const QUEUE: &str = "enqueue = 'POST /enqueue/{{ key }}/{{ value }}'
@@ -489,10 +529,14 @@ fn a_log_may_lag() {
 }
 
 fn a_resend_after_the_test_must_change_nothing() {
-    let store = |forgets: bool| {
+    let store = |forgets: bool, accepted: u64| {
         let store = Scripted::new(move |call| {
             // These indeterminate increments could explain any duplicate in the history.
-            if call.node.is_restarted && call.node.started.elapsed().as_millis() < 1_500 {
+            let is_failing = match call.node.is_restarted {
+                true => now_ms(call) < 1_500,
+                false => call.f == "increment" && count(call.node, "increments") > accepted,
+            };
+            if is_failing {
                 return Some((502, Value::Null));
             }
             let id = format!(
@@ -510,8 +554,10 @@ fn a_resend_after_the_test_must_change_nothing() {
             .kill(1_500, &["n1"])
             .options("-t 8s --rate 200 -w counter")
     };
-    store(false).gets(0, &[]);
-    store(true)
-        .gets(2, &["no-resends"])
-        .prints(&["forgotten their IDs"]);
+    for accepted in [1, u64::MAX] {
+        store(false, accepted).gets(0, &[]);
+        store(true, accepted)
+            .gets(2, &["no-resends"])
+            .prints(&["forgotten their IDs"]);
+    }
 }
