@@ -93,6 +93,8 @@ impl FormerLeaders {
             failures.successes_in_a_row += 1;
             let weight = match failures.successes_in_a_row {
                 SUCCESSES_TO_RECOVER.. => u32::MAX,
+                // No more may follow.
+                _ if f == PROBE_KEY => u32::MAX,
                 _ => SUCCESS_WEIGHT,
             };
             failures.count = failures.count.saturating_sub(weight);
@@ -104,8 +106,7 @@ impl FormerLeaders {
     /// Takes a request that failed while no fault was active. `is_leader_idle` is true if a leader elsewhere would get no requests.
     pub fn on_failed(&mut self, exchange: &Exchange, f: &str, requests: &Requests, is_leader_idle: bool) {
         let node = exchange.responder.unwrap_or(exchange.node);
-        let has_leader = requests.followers_reject || !self.redirected.is_empty();
-        let is_unusual = has_leader && !requests.may_be_followers(exchange);
+        let is_unusual = !requests.may_be_followers(exchange);
         // A follower would redirect it, or give another error.
         let is_new = is_unusual
             && exchange.is_unexplained_error()

@@ -62,6 +62,12 @@ const SEEDS: u64 = 900;
 /// What only processes show: proxies between elected leaders, a hunt with a known failure, and a driver.
 const REAL_SEEDS: [u64; 3] = [31, 35, 32];
 
+/// Nodes that stop serving in a way which only one rule of the exam notices. Such a case comes once in many thousand seeds.
+const RARE_SEEDS: [u64; 12] = [
+    2013517, 2070828, 2083165, 2131349, 2136846, 2216302, 3009892, 3022474, 3038801, 3054574, 3078315,
+    5069980,
+];
+
 tests! {
     ..simulated_tests().map(Test::in_background);
     ..real_tests();
@@ -90,8 +96,8 @@ pub fn run_selection(mut arguments: Arguments) -> ExitCode {
 
 /// These start no cluster of processes.
 fn simulated_tests() -> impl Iterator<Item = Test> {
-    let seeds = sizes(50, SEEDS, SEEDS);
-    let campaign = move || selection::check(&Family::simulated_cases(1..=seeds), Mode::Simulated);
+    let seeds = (1..=sizes(50, SEEDS, SEEDS)).chain(RARE_SEEDS);
+    let campaign = move || selection::check(&Family::simulated_cases(seeds.clone()), Mode::Simulated);
     let tests = [
         test!("simulated::no_verdict_is_wrong", campaign),
         test!("simulated::a_seed_repeats_its_run", repeats_exactly),

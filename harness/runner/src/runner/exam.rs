@@ -1,8 +1,8 @@
 //! The exam that ends a test: whether an external system serves as it did before the faults.
 //!
 //! One success shows nothing about other nodes or requests, so each gets a series. The reads come first, and are in the history
-//! unless they may lag. The writes follow the last write, and are not. Neither are the requests at a node that seems to have
-//! stopped serving them, nor the last part, which reads back the effect of each kind of update. Only a model's checker knows its
+//! unless they may lag. The writes follow the last write, and are not. Neither is the part that reads back the effect of each
+//! kind of update, nor the last one, at the nodes that seem to have stopped serving a request. Only a model's checker knows its
 //! effects, so it gets all these requests, and a [closing](super::rounds::Closing).
 
 use std::collections::{BTreeSet, VecDeque};
@@ -138,7 +138,9 @@ impl Runner {
     /// one that serves them may be the leader.
     fn plan_suspects(&self, examined: &BTreeSet<String>) -> Vec<Series> {
         let (requests, nodes) = (&self.seen.requests, self.serving_nodes());
-        if requests.followers_reject || nodes.len() < 3 || self.restart.is_some() {
+        // A chance error at the start looks like a follower's rejection.
+        let has_only_leader = requests.followers_reject && requests.served_everywhere.is_empty();
+        if has_only_leader || nodes.len() < 3 || self.restart.is_some() {
             return Vec::new();
         }
         let mut series = Vec::new();
