@@ -316,9 +316,11 @@ fn rejections_and_quotas_are_known_by_their_code() {
         (coded("1030"), (false, false)),
     ] {
         let (file, text) = ("write = 'PUT /{{ key }}/{{ value }}'", reply.text.clone());
-        let details = run(file, request_of("write"), vec![reply])
-            .details
-            .expect("details");
+        let request = Request {
+            value: 1.into(),
+            ..request_of("write")
+        };
+        let details = run(file, request, vec![reply]).details.expect("details");
         assert_eq!((details.is_declined, details.is_throttled), expected, "{text}");
     }
 }
