@@ -76,6 +76,26 @@ impl RecordedDisk {
     pub fn period_at(&self, at: Duration) -> Option<&Period> {
         self.periods.iter().find(|period| period.span.contains(&at))
     }
+
+    /// Removes a span from the instants that have images.
+    pub fn leave_out(&mut self, gap: &Range<Duration>) {
+        for period in std::mem::take(&mut self.periods) {
+            let Range { start, end } = period.span;
+            let (before, after) = (start..end.min(gap.start), start.max(gap.end)..end);
+            if !before.is_empty() {
+                let mut earlier = Period {
+                    span: before,
+                    ..period.clone()
+                };
+                earlier.journal.records.retain(|record| record.at < gap.start);
+                self.periods.push(earlier);
+            }
+            self.periods.extend((!after.is_empty()).then_some(Period {
+                span: after,
+                ..period
+            }));
+        }
+    }
 }
 
 impl Period {
@@ -143,5 +163,31 @@ impl CrashState {
             pages.all.extend(unsynced);
         }
         pages
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exactly_the_instants_of_a_gap_are_left_out() {
+        let span = |start, end| Duration::from_secs(start)..Duration::from_secs(end);
+        let periods = [span(1, 4), span(5, 8)].map(|span| Period {
+            span,
+            ..Period::default()
+        });
+        let whole = RecordedDisk {
+            periods: periods.into(),
+            ..RecordedDisk::default()
+        };
+        for gap in (0..10).flat_map(|start| (start..10).map(move |end| span(start, end))) {
+            let mut disk = whole.clone();
+            disk.leave_out(&gap);
+            for at in (0..10).map(Duration::from_secs) {
+                let expected = whole.period_at(at).is_some() && !gap.contains(&at);
+                assert_eq!(disk.period_at(at).is_some(), expected, "{at:?} without {gap:?}");
+            }
+        }
     }
 }

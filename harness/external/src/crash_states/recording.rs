@@ -4,7 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use perjury_disk::{Crash, Operation, Period, RecordedDisk, Scope};
+use perjury_disk::{Crash, Operation, RecordedDisk, Scope};
 use perjury_engine::Recording;
 use perjury_inject::host::allowed;
 use perjury_inject::host::disk::recording::{load, now};
@@ -93,7 +93,7 @@ impl Site {
             outside
                 .command_spans
                 .iter()
-                .for_each(|span| leave_out(&mut loaded.disk, span));
+                .for_each(|span| loaded.disk.leave_out(span));
             disks.push(loaded.disk);
             skipped.extend(loaded.skipped);
         }
@@ -177,50 +177,9 @@ fn written_back(disk: &RecordedDisk, began: Duration) -> Duration {
         .map_or(began, |record| record.at)
 }
 
-/// Removes a span from the instants for which a disk has images.
-fn leave_out(disk: &mut RecordedDisk, gap: &Range<Duration>) {
-    for period in std::mem::take(&mut disk.periods) {
-        let Range { start, end } = period.span;
-        let (before, after) = (start..end.min(gap.start), start.max(gap.end)..end);
-        if !before.is_empty() {
-            let mut earlier = Period {
-                span: before,
-                ..period.clone()
-            };
-            earlier.journal.records.retain(|record| record.at < gap.start);
-            disk.periods.push(earlier);
-        }
-        disk.periods.extend((!after.is_empty()).then_some(Period {
-            span: after,
-            ..period
-        }));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn exactly_the_instants_of_a_gap_are_left_out() {
-        let span = |start, end| Duration::from_secs(start)..Duration::from_secs(end);
-        let periods = [span(1, 4), span(5, 8)].map(|span| Period {
-            span,
-            ..Period::default()
-        });
-        let whole = RecordedDisk {
-            periods: periods.into(),
-            ..RecordedDisk::default()
-        };
-        for gap in (0..10).flat_map(|start| (start..10).map(move |end| span(start, end))) {
-            let mut disk = whole.clone();
-            leave_out(&mut disk, &gap);
-            for at in (0..10).map(Duration::from_secs) {
-                let expected = whole.period_at(at).is_some() && !gap.contains(&at);
-                assert_eq!(disk.period_at(at).is_some(), expected, "{at:?} without {gap:?}");
-            }
-        }
-    }
 
     #[test]
     fn an_instant_lies_between_the_journal_times_around_it() {

@@ -38,7 +38,7 @@ tests! {
         stores_holes_and_unchanged_blocks_for_free,
         ends_at_its_size_limit,
         notices_mapped_pages_that_never_arrive,
-        ends_at_a_sync_of_mapped_pages,
+        has_no_image_until_a_sync_has_its_mapped_pages,
         has_no_kill_while_an_overwrite_can_be_read;
     ..[seeded("a_recording_has_the_image_of_every_step", has_every_image, 40)];
 }
@@ -314,12 +314,19 @@ fn notices_mapped_pages_that_never_arrive(sandbox: &Sandbox) {
     }
 }
 
-fn ends_at_a_sync_of_mapped_pages(sandbox: &Sandbox) {
+fn has_no_image_until_a_sync_has_its_mapped_pages(sandbox: &Sandbox) {
     let scene = &Scene(operations::prepare(&sandbox.folder()));
-    let times = scene.execute(&[Operation::Write(0, (0, 9), Via::Mmap, 1), Operation::Syncfs]);
+    let times = scene.execute(&[
+        Operation::Truncate(1, 1),
+        Operation::Write(1, (0, 1), Via::Mmap, b'1'),
+        Operation::Syncfs,
+    ]);
+    let disk = scene.load(&["mapped files"]);
+    let gap = disk.periods[0].span.end..disk.periods[1].span.start;
+    assert!(times[1] < gap.start);
     assert_eq!(
-        texts(&scene.load(&["mapped files"]), Crash::LoseData, &times),
-        ["", "-"]
+        texts(&disk, Crash::LoseData, &[gap.start, gap.end.max(times[2])]),
+        ["-", "1"]
     );
 }
 

@@ -98,6 +98,8 @@ impl Disk {
         let id = lock(&self.inodes).id(inode)?;
         self.journal
             .record(Operation::Sync(Scope::Bytes(id, offset..offset + length as u64)));
+        // An image needs that record too.
+        self.with_recording(Writer::note_mapped_write);
         Ok((length, None))
     }
 

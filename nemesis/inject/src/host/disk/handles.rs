@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use nix::libc;
 
 /// How long after a `sync` the dirty pages of a mapped file may still arrive: the kernel does not wait for FUSE to store them.
-const MAPPED_PAGES_GRACE: Duration = Duration::from_secs(5);
+pub(super) const MAPPED_PAGES_GRACE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 struct Handle {

@@ -56,15 +56,23 @@ impl Disk {
 
     /// Executes a `sync` or `syncfs`, which is delayed and blocked like an fsync.
     pub fn sync(self: &Arc<Self>, done: impl FnOnce(io::Result<()>) + Send + 'static) {
-        if lock(&self.handles).mappable().next().is_some() {
-            self.with_recording(Writer::note_sync);
-        }
+        let note = |disk: &Disk| {
+            if lock(&disk.handles).mappable().next().is_some() {
+                disk.with_recording(Writer::note_sync);
+            }
+        };
+        note(self);
         self.sync_mapped_pages();
         let Some(id) = self.start_sync(Scope::Disk) else {
             return done(Ok(()));
         };
         let disk = Arc::clone(self);
-        std::thread::spawn(move || done(disk.end_sync(id, || lock(&disk.handles).note_sync())));
+        std::thread::spawn(move || {
+            done(disk.end_sync(id, || {
+                note(&disk);
+                lock(&disk.handles).note_sync();
+            }));
+        });
     }
 
     /// Syncs a file or a directory, and calls `reply` with the result.

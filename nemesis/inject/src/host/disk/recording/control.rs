@@ -2,7 +2,7 @@
 //!
 //! At each stop, they must agree in names, links, content, modes and `user` attributes. A mount has no images if they do not, or if
 //! its supervisor was killed. The time between two mounts has none if the directory changed meanwhile. With writes through `mmap`,
-//! the time from a `sync` or `syncfs` to the next stop has none, because these calls do not wait for FUSE to get the pages.
+//! the time from a `sync` or `syncfs` until FUSE has got its pages has none, because these calls do not wait for that.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -104,6 +104,13 @@ impl Loaded {
             unrecorded_writes: mount.unrecorded_writes,
             ..blank.clone()
         });
+        for late in mount.late_pages.iter() {
+            self.disk.leave_out(late);
+        }
+        if !mount.late_pages.is_empty() {
+            let why = "pages of mapped files were still on their way after a sync or syncfs";
+            self.skip(&format!("parts of start {number}"), why);
+        }
     }
 
     fn add_downtime(&mut self, blank: &Period, span: Range<Duration>, base: Image, after: &Image) {

@@ -32,6 +32,8 @@ pub(super) struct Mount {
     pub records: Vec<Record>,
     pub has_mapped_writes: bool,
     pub unrecorded_writes: RangeSet<Duration>,
+    /// From a `sync` until the last of its mapped pages has arrived.
+    pub late_pages: RangeSet<Duration>,
     /// The real directory after the last record.
     pub last: Image,
     /// The instant of the unmount and the directory after it, which lacks what a power failure has discarded.

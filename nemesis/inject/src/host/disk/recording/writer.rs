@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,14 +16,13 @@ use rand_chacha::ChaCha8Rng;
 use super::snapshots;
 use super::stored::{self, Data, MAX_BYTES, Mount};
 use crate::host::beside;
+use crate::host::disk::handles::MAPPED_PAGES_GRACE;
 use crate::host::disk::journal::{epoch, now};
 use crate::host::disk::native;
 use crate::host::failpoints::RecordingOptions;
 
 /// The longest time that a write is assumed to take from the page cache to the journal.
 const MAX_TRANSIT: Duration = Duration::from_secs(1);
-
-const MAPPED_SYNC: &str = "it uses sync or syncfs for mapped files, whose pages reach the journal too late";
 
 #[derive(Debug)]
 pub struct Writer {
@@ -39,9 +39,8 @@ pub struct Writer {
     /// The last instants at which each thread and each file is known to have had no write in transit.
     threads: HashMap<u32, Duration>,
     files: HashMap<FileId, Duration>,
-    /// The program's first `sync` while a file could be mapped.
-    first_sync: Option<Duration>,
-    has_late_pages: bool,
+    /// When mapped pages may belong to the program's latest syncs.
+    syncing: Range<Duration>,
 }
 
 impl Writer {
@@ -74,8 +73,7 @@ impl Writer {
             rng: perjury_nemesis::stream(options.seed, &stream),
             threads: HashMap::new(),
             files: HashMap::new(),
-            first_sync: None,
-            has_late_pages: false,
+            syncing: Range::default(),
         };
         writer.attempt(|writer| writer.store_base(directory, listing));
         Ok(writer)
@@ -154,12 +152,6 @@ impl Writer {
                 .get_or_insert_with(|| (mount.span.end, mount.last.clone()));
             stored::save(&self.path.with_file_name(stored::LATEST), left)?;
         }
-        if let Some(sync) = self
-            .first_sync
-            .filter(|at| self.has_late_pages && *at < mount.span.end)
-        {
-            (mount.span.end, mount.cut_short) = (sync, Some(MAPPED_SYNC.to_owned()));
-        }
         stored::save(
             &self.path,
             &self
@@ -214,12 +206,19 @@ impl Writer {
 
     pub fn note_mapped_write(&mut self) {
         self.mount.has_mapped_writes = true;
-        self.has_late_pages |= self.first_sync.is_some();
+        let late = self.syncing.start..now();
+        if self.syncing.contains(&late.end) && !late.is_empty() {
+            self.mount.late_pages.insert(late);
+        }
     }
 
     /// Notes a `sync` of the program, which does not wait for mapped pages to arrive.
     pub fn note_sync(&mut self) {
-        self.first_sync.get_or_insert_with(now);
+        let at = now();
+        if !self.syncing.contains(&at) {
+            self.syncing.start = at;
+        }
+        self.syncing.end = at + MAPPED_PAGES_GRACE;
     }
 }
 
