@@ -100,8 +100,13 @@ pub fn for_planning(system_file: &SystemFile, spec: &TestSpec, nodes: u16) -> Re
         && !system_file.reports_leader()
         && role.is_empty()
         && spec.fault_target.is_none();
+    let has_data = |node: &Node| groups_on(system_file, nodes, *node).any(|group| group.uses("data"));
     Ok(FileOptions {
         callers,
+        with_data: match role.is_empty() {
+            true => (1..=nodes).map(Node).filter(has_data).collect(),
+            false => Vec::new(),
+        },
         roles: system_file
             .groups
             .iter()

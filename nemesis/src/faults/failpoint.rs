@@ -96,6 +96,15 @@ impl Effect {
         self.point_kind() == PointKind::File
     }
 
+    /// The nodes that have its points; empty for those of any other fault.
+    fn nodes(self, file: &FileOptions) -> &[Node] {
+        match self.point_kind() {
+            PointKind::Request => &file.callers,
+            PointKind::File => &file.with_data,
+            PointKind::Function | PointKind::Unreadable => &[],
+        }
+    }
+
     /// Whether its points are requests to a store.
     pub fn is_at_request(self) -> bool {
         self.point_kind() == PointKind::Request
@@ -329,16 +338,17 @@ impl Definition for Failpoint {
             percent if percent < elections + rejoins => During::Rejoin,
             _ => During::Service,
         };
+        let nodes = generator.file.map_or(&[][..], |file| effect.nodes(file));
         let target = match during {
             During::Election => generator.draw_target_of_class(TargetClass::All),
-            _ if effect.is_at_request() => {
-                let all = if effect.is_series() { 2 } else { 0 };
-                generator.among(generator.file.map_or(&[], |file| &file.callers), |generator| {
+            _ => generator.among(nodes, |generator| match effect.is_at_request() {
+                true => {
+                    let all = if effect.is_series() { 2 } else { 0 };
                     generator.draw_target(&[(TargetClass::One, 1), (TargetClass::All, all)])
-                })
-            }
-            _ if effect.is_delay() => generator.draw_target(DELAY_TARGETS),
-            _ => generator.draw_target(&[(TargetClass::One, 1)]),
+                }
+                false if effect.is_delay() => generator.draw_target(DELAY_TARGETS),
+                false => generator.draw_target(&[(TargetClass::One, 1)]),
+            }),
         };
         // Before a kill, 20 ms let responses leave, and 250 ms also outlast a typical background flush. Short delays reach more functions.
         let holds_ms: &[u64] = match effect {
@@ -365,11 +375,7 @@ impl Definition for Failpoint {
     }
 
     fn spare_targets(self, file: &FileOptions) -> Option<&[Node]> {
-        Some(if self.effect.is_at_request() {
-            &file.callers
-        } else {
-            &[]
-        })
+        Some(self.effect.nodes(file))
     }
 
     fn validate(self) -> Result<(), String> {

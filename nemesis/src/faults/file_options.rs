@@ -30,6 +30,8 @@ pub struct FileOptions {
     pub serving: Vec<Node>,
     /// The nodes whose requests to a store may fail.
     pub callers: Vec<Node>,
+    /// The nodes that have a data directory; empty for those of any other fault.
+    pub with_data: Vec<Node>,
     /// The nodes of each role, if a plan has to reach them all.
     pub roles: Vec<Vec<Node>>,
     /// The nodes that may leave the cluster.
@@ -71,6 +73,7 @@ mod tests {
             defined: vec![wipe, compact],
             role: role.iter().copied().map(Node).collect(),
             serving: vec![Node(4), Node(5)],
+            with_data: vec![Node(4), Node(5)],
             releases: (1..=3).map(|node| (Node(node), 3)).collect(),
             ..FileOptions::default()
         };
@@ -142,7 +145,7 @@ mod tests {
     fn a_role_confines_the_targets() {
         for plan in [
             plans("kill,pause,compact,lost-response", &[4, 5]),
-            plans("lost-response", &[]),
+            plans("lost-response,file-error,file-delay", &[]),
         ]
         .concat()
         {
