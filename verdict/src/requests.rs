@@ -446,24 +446,22 @@ impl Requests {
             && same.any(|one| rejection.has_code_of(one))
     }
 
-    /// Whether a node that does not lead may fail a request like this: definitely, or as a healthy follower did.
-    pub fn may_be_followers(&self, error: &Exchange) -> bool {
-        let mut probes = self.of(Stage::Healthy).filter(|one| one.f.is_none());
-        error.ending == Ending::Fail || self.followers_reject && probes.any(|one| error.has_code_of(one))
+    /// The probes that a healthy cluster rejected, if its followers do that.
+    pub fn rejections_of_followers(&self) -> impl Iterator<Item = &Exchange> + Clone {
+        self.of(Stage::Healthy)
+            .filter(|one| self.followers_reject && one.f.is_none() && !one.is_served())
     }
 
     /// Whether the file classifies this rejection, and a healthy follower gave it.
     pub(crate) fn is_followers(&self, rejection: &Exchange) -> bool {
-        let probes = self
-            .of(Stage::Healthy)
-            .filter(|one| self.followers_reject && one.f.is_none());
         let early = self.early_rejections.iter().filter(|early| {
             let mut successes = self.earlier_successes();
             successes.any(|one| {
                 one.node != early.node && one.is_same_request(early) && one.last_at > early.last_at
             })
         });
-        rejection.ending == Ending::Fail && probes.chain(early).any(|healthy| rejection.repeats(healthy))
+        let mut healthy = self.rejections_of_followers().chain(early);
+        rejection.ending == Ending::Fail && healthy.any(|one| rejection.repeats(one))
     }
 
     /// Whether a final read failed as it would at a healthy follower.

@@ -20,6 +20,8 @@ pub(crate) struct Baseline {
     rounds: BTreeMap<(Option<String>, usize), (u32, BTreeSet<Node>)>,
     /// The nodes that have served a read of a value themselves while no fault was active.
     pub(crate) readers: BTreeSet<Node>,
+    /// The nodes that have executed an update.
+    pub(crate) writers: BTreeSet<Node>,
     /// Whether reads return lists, which grow.
     reads_lists: bool,
     /// The keys that were read after their last write.

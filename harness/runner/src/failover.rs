@@ -23,6 +23,9 @@ const STREAK: u32 = 20;
 /// Fewer suffice to aim a fault, which unlike a failover is no evidence for a verdict.
 const AIMING_STREAK: u32 = 5;
 
+/// How long a system without a declared `failover` is assumed to need to notice that its leader is gone.
+const ASSUMED_DETECTION_NS: u64 = 5_000 * MS;
+
 /// How long a fault that isolates nobody lasts while the system's failover time is unknown.
 const UNAIMED_MS: u64 = 10_000;
 
@@ -235,6 +238,14 @@ impl FailoverWatch {
     /// Whether no fault is active.
     pub(crate) fn is_quiet(&self) -> bool {
         self.active.is_empty()
+    }
+
+    /// For how long the nodes may name a leader that has lost its post.
+    pub(crate) fn detection_ns(&self) -> u64 {
+        match self.failover {
+            Failover::WithinMs(ms) => ms * MS,
+            _ => ASSUMED_DETECTION_NS,
+        }
     }
 
     /// Whether an active fault isolates or stops this node.

@@ -4,13 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use perjury_nemesis::Node;
-use perjury_verdict::requests::{Exchange, Requests};
+use perjury_verdict::requests::{Ending, Exchange, Requests};
 
 use crate::options::MS;
 use crate::probes::PROBE_KEY;
 
 /// Fewer failures may be those of a leader that is stepping down.
 const MIN_FAILURES: u32 = 4;
+
+/// Without `leader`, a node needs this many times as many new errors as all others. In an election, each may give them.
+const MIN_EXCESS: u32 = 8;
 
 /// A node has recovered after this many successes in a row.
 const SUCCESSES_TO_RECOVER: u32 = 3;
@@ -38,43 +41,65 @@ struct Failures {
     error: String,
 }
 
+/// The requests of one function.
+#[derive(Debug, Default)]
+struct Totals {
+    served: u32,
+    /// Those that may have failed at a leader.
+    failed: u32,
+    last_server: Option<Node>,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct FormerLeaders {
     /// The last node that served what only a leader may serve.
     leader: Option<Node>,
     /// The leaders that `leader` has reported, and when.
     terms: Vec<(Node, Range<u64>)>,
+    /// The reported leader that a fault may have deposed, and until when the nodes may name it anyway.
+    doubted: Option<Node>,
+    doubt_ends_ns: u64,
     /// The functions that a node has redirected to another.
     redirected: BTreeSet<String>,
-    /// By function: the requests that were served, and those that may have failed at a leader.
-    totals: BTreeMap<String, (u32, u32)>,
+    totals: BTreeMap<String, Totals>,
     failures: BTreeMap<Node, BTreeMap<String, Failures>>,
 }
 
 impl FormerLeaders {
-    /// Takes a change of the reported leader. A fault counts as `None`, since it may depose the leader long before that is reported.
     pub fn on_reported(&mut self, leader: Option<Node>, now_ns: u64) {
-        let last = self.terms.last_mut();
-        // After a fault, the nodes may still name it.
-        let is_new = |node: &Node| last.as_ref().is_none_or(|(last, _)| last != node);
-        let next = leader.filter(is_new).map(|node| (node, now_ns..u64::MAX));
-        if let Some((_, term)) = last.filter(|(last, _)| leader != Some(*last)) {
-            term.end = term.end.min(now_ns.saturating_sub(REPORT_DELAY_NS));
+        if let Some((last, term)) = self.terms.last_mut().filter(|(_, term)| term.end == u64::MAX) {
+            if leader == Some(*last) {
+                return;
+            }
+            term.end = now_ns.saturating_sub(REPORT_DELAY_NS);
         }
-        self.terms.extend(next);
+        self.doubted
+            .take_if(|node| leader.is_some_and(|leader| leader != *node));
+        self.terms.extend(leader.map(|node| (node, now_ns..u64::MAX)));
+    }
+
+    pub fn on_injected(&mut self) {
+        self.doubted = self.terms.last().map(|(node, _)| *node);
+    }
+
+    /// At `noticed_ns`, the nodes have noticed if the fault has deposed their leader.
+    pub fn on_healed(&mut self, noticed_ns: u64) {
+        self.doubt_ends_ns = noticed_ns;
     }
 
     /// Takes a request that was served. `needs_leader` is false if followers may serve such requests.
     pub fn on_served(&mut self, exchange: &Exchange, f: &str, needs_leader: bool) {
         let node = exchange.responder.unwrap_or(exchange.node);
-        self.totals.entry(f.to_owned()).or_default().0 += 1;
+        let totals = self.totals.entry(f.to_owned()).or_default();
+        (totals.served, totals.last_server) = (totals.served + 1, Some(node));
         self.redirected.extend(exchange.responder.map(|_| f.to_owned()));
         if needs_leader || self.redirected.contains(f) {
             let has_stayed = self.leader.replace(node) == Some(node);
-            // In an election, every node may give server errors.
-            let has_new = |all: &&BTreeMap<_, Failures>| all.values().any(|one| one.unconfirmed.1 > 0);
-            let is_alone = self.failures.values().filter(has_new).count() == 1;
+            let count_new = |all: &BTreeMap<_, Failures>| all.values().map(|one| one.unconfirmed.1).sum();
+            let all_new: u32 = self.failures.values().map(count_new).sum();
             for (failed, functions) in &mut self.failures {
+                let own: u32 = count_new(functions);
+                let is_alone = own >= MIN_EXCESS * (all_new - own);
                 for failures in functions.values_mut() {
                     let count = match std::mem::take(&mut failures.unconfirmed) {
                         (all, _) if has_stayed && *failed == node => all,
@@ -106,17 +131,29 @@ impl FormerLeaders {
     /// Takes a request that failed while no fault was active. `is_leader_idle` is true if a leader elsewhere would get no requests.
     pub fn on_failed(&mut self, exchange: &Exchange, f: &str, requests: &Requests, is_leader_idle: bool) {
         let node = exchange.responder.unwrap_or(exchange.node);
-        let is_unusual = !requests.may_be_followers(exchange);
-        // A follower would redirect it, or give another error.
+        let mut rejections = requests.rejections_of_followers();
+        let is_unusual =
+            exchange.ending != Ending::Fail && !rejections.clone().any(|one| exchange.repeats(one));
+        // Replicas may reject only updates.
+        let mut early = requests
+            .early_rejections
+            .iter()
+            .filter(|one| one.f == exchange.f)
+            .peekable();
+        let has_followers = requests.followers_reject
+            || self.redirected.contains(f)
+            || early.peek().is_some() && !early.any(|one| exchange.has_code_of(one));
+        // A follower would redirect it, or give another code. A single error at the start may have been the leader's.
         let is_new = is_unusual
             && exchange.is_unexplained_error()
             && exchange.has_response()
-            && (requests.followers_reject || self.redirected.contains(f));
+            && has_followers
+            && !rejections.any(|one| one.count > 1 && exchange.has_code_of(one));
         let may_lead = !is_leader_idle && (is_new || self.leader == Some(node) && f != PROBE_KEY);
         if !is_unusual && !may_lead {
             return;
         }
-        self.totals.entry(f.to_owned()).or_default().1 += 1;
+        self.totals.entry(f.to_owned()).or_default().failed += 1;
         let failures = self
             .failures
             .entry(node)
@@ -124,7 +161,7 @@ impl FormerLeaders {
             .entry(f.to_owned())
             .or_default();
         failures.successes_in_a_row = 0;
-        if is_unusual {
+        if is_unusual && (self.doubted != Some(node) || exchange.sent_at() >= self.doubt_ends_ns) {
             failures.sent_ns.push(exchange.sent_at());
             failures.error.clone_from(&exchange.error);
         }
@@ -137,18 +174,20 @@ impl FormerLeaders {
         }
     }
 
-    /// Records the nodes that have not recovered. The exam covers the current leader, and functions that all nodes serve.
-    pub fn report(mut self, requests: &mut Requests) {
-        self.failures.retain(|node, _| self.leader != Some(*node));
+    /// Records the nodes that have not recovered. The exam covers functions that all nodes serve, and the current leader unless
+    /// another node served the function last.
+    pub fn report(self, requests: &mut Requests) {
         for (node, mut functions) in self.failures {
             functions.retain(|f, _| !requests.needs_no_leader(f) || self.redirected.contains(f));
+            let has_moved = |f: &String| self.totals[f].last_server.is_some_and(|last| last != node);
+            functions.retain(|f, _| self.leader != Some(node) || has_moved(f));
             let terms = self.terms.iter().filter(|(leader, _)| *leader == node);
             let has_led = |at_ns: &&u64| terms.clone().any(|(_, term)| term.contains(at_ns));
             let (mut total, mut probability) = (0, 1.0);
             for (f, failures) in &mut functions {
                 let reported = failures.sent_ns.iter().filter(has_led).count();
                 failures.count = failures.count.max(reported as u32);
-                let (served, failed) = self.totals[f];
+                let Totals { served, failed, .. } = self.totals[f];
                 let share = f64::from(served) / f64::from(served + failed.saturating_sub(failures.count) + 2);
                 total += failures.count;
                 probability *= (1.0 - share).powf(failures.count.into());

@@ -43,6 +43,8 @@ pub(crate) struct Series {
     pub node: Node,
     pub target: Target,
     pub earlier_share: f64,
+    /// The share that is expected in any case once it `has_errors`.
+    pub min_share: f64,
     /// Whether it ends at its first success, because more could fill the store or empty it.
     pub needs_one: bool,
     /// Whether its node failed the last such request before the series.
@@ -81,6 +83,10 @@ impl Series {
             node,
             target,
             earlier_share,
+            min_share: match f {
+                "read" | "write" | "add" | "append" | "increment" => MIN_SHARE,
+                _ => 0.0,
+            },
             needs_one,
             follows_failure: false,
             has_errors: false,
@@ -137,10 +143,9 @@ impl Series {
     }
 
     fn expected_share(&self) -> f64 {
-        let has_minimum = matches!(&*self.f, "read" | "write" | "add" | "append" | "increment")
-            && self.has_errors
-            && !self.needs_one;
-        self.earlier_share.max(if has_minimum { MIN_SHARE } else { 0.0 })
+        let has_minimum = self.has_errors && !self.needs_one;
+        self.earlier_share
+            .max(if has_minimum { self.min_share } else { 0.0 })
     }
 
     /// Counts a request without looking for another leader.

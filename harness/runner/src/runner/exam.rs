@@ -2,15 +2,15 @@
 //!
 //! One success shows nothing about other nodes or requests, so each gets a series. The reads come first, and are in the history
 //! unless they may lag. The writes follow the last write, and are not. Neither is the part that reads back the effect of each
-//! kind of update, nor the last one, at the nodes that seem to have stopped serving a request. Only a model's checker knows its
-//! effects, so it gets all these requests, and a [closing](super::rounds::Closing).
+//! kind of update. Reads and writes each end with the nodes that seem to have stopped serving them. Only a model's checker knows
+//! its effects, so it gets all these requests, and a [closing](super::rounds::Closing).
 
 use std::collections::{BTreeSet, VecDeque};
 
 use perjury_core::history::PRECONDITION_FAILED;
 use perjury_core::{Function, Key, Outcome, Value};
 use perjury_nemesis::Node;
-use perjury_verdict::requests::{Ending, Exchange, Stage};
+use perjury_verdict::requests::{Contact, Ending, Exchange, Stage};
 use perjury_verdict::{Circumstance, Failure, Incident};
 use perjury_workloads::kafka::{COMPACTED, POLL, WATCH};
 use perjury_workloads::lock::{ACQUIRE, RELEASE};
@@ -52,8 +52,8 @@ pub(super) struct Comparison {
     series: Vec<Series>,
     /// Those that follow one at a time, each with its own deadline.
     checks: VecDeque<Series>,
-    /// The functions that are examined at each node. Suspects for the others come last, and then this is `None`.
-    examined: Option<BTreeSet<String>>,
+    /// Whether the suspects have yet to follow.
+    awaits_suspects: bool,
 }
 
 impl Runner {
@@ -134,28 +134,28 @@ impl Runner {
         self.options.external.as_ref().is_none_or(|one| one.reads_may_lag)
     }
 
-    /// Series for the requests that a node failed last, unless they were `examined` at each node. With fewer than two other nodes, the
-    /// one that serves them may be the leader.
-    fn plan_suspects(&self, examined: &BTreeSet<String>) -> Vec<Series> {
+    /// Series for the requests that a node has failed since it last passed one. With fewer than two other nodes, the one that serves
+    /// them may be the leader.
+    fn plan_suspects(&self) -> Vec<Series> {
         let (requests, nodes) = (&self.seen.requests, self.serving_nodes());
         // A chance error at the start looks like a follower's rejection.
-        let has_only_leader = requests.followers_reject && requests.served_everywhere.is_empty();
+        let served = requests.of(Stage::Comparison).filter(|one| one.is_served());
+        let has_only_leader = requests.followers_reject
+            && requests.served_everywhere.is_empty()
+            && BTreeSet::from_iter(served.map(|one| one.responder.unwrap_or(one.node))).len() < 2;
         if has_only_leader || nodes.len() < 3 || self.restart.is_some() {
             return Vec::new();
         }
         let mut series = Vec::new();
-        for (f, failed) in self
-            .baseline
-            .failed_calls
-            .iter()
-            .filter(|(f, _)| !examined.contains(*f))
-        {
+        for (f, failed) in &self.baseline.failed_calls {
             for (node, call) in failed.iter().filter(|(node, _)| nodes.contains(node)) {
                 let share = requests.expected_share_at(f, *node, &nodes);
                 let is_repeatable =
                     self.is_repeatable(f) || !self.is_update(call) && self.workload.blocks_ms(call) == 0;
                 let mut suspect = Series::new(f, *node, Target::Suspect, share, !is_repeatable);
                 suspect.follows_failure = true;
+                // It may have been broken from the start.
+                suspect.min_share = suspect.min_share.max(requests.earlier_share(f) / 2.0);
                 series.extend((share > 0.0).then_some(suspect));
             }
         }
@@ -214,13 +214,8 @@ impl Runner {
     }
 
     fn begin_comparison(&mut self, series: Vec<Series>, checks: VecDeque<Series>, out: &mut Vec<Action>) {
-        let at_each_node = series
-            .iter()
-            .chain(&checks)
-            .filter(|one| one.target == Target::Node);
-        let examined = at_each_node.map(|one| one.f.clone());
         self.comparison = Some(Comparison {
-            examined: self.write_check.is_some().then(|| examined.collect()),
+            awaits_suspects: self.write_check.is_some() || !self.has_own_operations(),
             began_ns: self.now_ns,
             next_ns: self.now_ns,
             series,
@@ -240,7 +235,10 @@ impl Runner {
             if self.report_degraded(&comparison) {
                 return self.end_comparison(out);
             }
-            comparison.series.clear();
+            comparison
+                .series
+                .drain(..)
+                .for_each(|series| self.clear_suspicion(&series));
             self.end_all("unanswered", out);
         }
         // The one that has waited longest goes first, since there may be fewer clients than series.
@@ -275,8 +273,8 @@ impl Runner {
                 let external = self.options.external.as_ref().filter(|_| self.reads_may_lag());
                 let lag_ns = external.map_or(0, |one| one.convergence_ms.saturating_mul(MS));
                 (vec![next], self.now_ns.saturating_add(lag_ns))
-            } else if let Some(examined) = comparison.examined.take() {
-                (self.plan_suspects(&examined), self.now_ns)
+            } else if std::mem::take(&mut comparison.awaits_suspects) {
+                (self.plan_suspects(), self.now_ns)
             } else {
                 return self.end_comparison(out);
             };
@@ -460,13 +458,7 @@ impl Runner {
                 Target::Follower => self.accepts_follower(series),
                 // A follower's rejection is the same at its peers.
                 Target::Suspect if series.peer.is_some() => !self.is_shared_with_peer(series),
-                Target::Suspect
-                    if self
-                        .last_exchange(series)
-                        .is_some_and(|one| self.seen.requests.is_declared_role(one)) =>
-                {
-                    true
-                }
+                Target::Suspect if self.has_declared_role(series, &request.call) => true,
                 // The range may be empty by now, and a store may reject that.
                 _ if f == DELETE_RANGE => self
                     .last_exchange(series)
@@ -515,15 +507,25 @@ impl Runner {
                 self.add_gap(GapKind::LastingErrors, describe_miss(series));
                 comparison.series.clear();
                 comparison.checks.clear();
-                comparison.examined = None;
+                comparison.awaits_suspects = false;
             } else if series.has_passed(enough) {
                 let series = comparison.series.remove(position);
                 if series.target != Target::Suspect && series.effects.is_none() {
                     self.note_server_error(&series);
                 }
+                self.clear_suspicion(&series);
             }
         }
         self.comparison = Some(comparison);
+    }
+
+    /// Called when a series has ended, so that its node does not get another.
+    fn clear_suspicion(&mut self, series: &Series) {
+        if let Some(failed) = self.baseline.failed_calls.get_mut(&series.f)
+            && matches!(series.target, Target::Node | Target::Suspect)
+        {
+            failed.remove(&series.node);
+        }
     }
 
     fn last_exchange(&self, series: &Series) -> Option<&Exchange> {
@@ -536,14 +538,27 @@ impl Runner {
         own.max_by_key(|one| one.last_at)
     }
 
-    /// Whether the peer that was asked has failed in the same way as the series' node. Only a rejection may differ in its message.
+    /// Whether a suspect's last response is a declared rejection of what it never served. A replica has served no update at all.
+    fn has_declared_role(&self, series: &Series, call: &Call) -> bool {
+        let is_writer = !self.has_own_operations()
+            && self.is_update(call)
+            && self.baseline.writers.contains(&series.node);
+        !is_writer
+            && self
+                .last_exchange(series)
+                .is_some_and(|one| self.seen.requests.is_declared_role(one))
+    }
+
+    /// Whether the peer that was asked has failed in the same way as the series' node. Only a known rejection may differ in its message.
     fn is_shared_with_peer(&self, series: &Series) -> bool {
         let other = series
             .peer
             .and_then(|peer| self.last_exchange_at(peer, &series.f));
         let both = self.last_exchange(series).zip(other);
         both.is_some_and(|(own, other)| {
-            own.has_status_of(other) && (!own.is_server_error() || own.repeats(other))
+            let may_be_error =
+                own.is_server_error() || own.contact == Contact::NotStated && own.ending == Ending::Info;
+            own.has_status_of(other) && (!may_be_error || own.repeats(other))
         })
     }
 

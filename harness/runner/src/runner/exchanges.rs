@@ -168,8 +168,12 @@ impl Runner {
         let may_be_refusal =
             exchange.ending == Ending::Fail && self.has_own_operations() && !self.followers_reject();
         if exchange.is_served() {
-            let needs_leader = self.is_update(&open.call) || self.followers_reject();
-            self.former_leaders.on_served(&exchange, f, needs_leader);
+            let is_update = self.is_update(&open.call);
+            if is_update && exchange.ending == Ending::Ok {
+                self.baseline.writers.insert(exchange.responder.unwrap_or(asked));
+            }
+            self.former_leaders
+                .on_served(&exchange, f, is_update || self.followers_reject());
         } else if self.met_no_fault(&exchange)
             && !may_be_refusal
             && (exchange.has_response() || self.workload.blocks_ms(&open.call) == 0)
@@ -274,7 +278,8 @@ impl Runner {
 
     /// Whether no fault was active during a request.
     fn met_no_fault(&self, exchange: &Exchange) -> bool {
-        let is_over = |fault: &FaultRecord| fault.healed_at <= Some(exchange.sent_at());
+        // In these phases, a fault without an end was never injected.
+        let is_over = |fault: &FaultRecord| fault.healed_at.is_none_or(|at| at <= exchange.sent_at());
         (matches!(self.phase, Phase::Recover | Phase::Final) || self.is_undisturbed())
             && self.faults.records().iter().all(is_over)
     }

@@ -288,13 +288,14 @@ impl Runner {
                     (&mut self.watch, self.faults.resolved(id), &result)
                 {
                     watch.on_injected(self.now_ns, id, fault);
-                    self.former_leaders.on_reported(None, self.now_ns);
+                    self.former_leaders.on_injected();
                 }
                 self.with_faults(out, |faults, out| faults.on_injected(id, result, out))
             }
             Input::Healed { id, result } => {
                 if let Some(watch) = &mut self.watch {
                     watch.on_healed(self.now_ns, id);
+                    self.former_leaders.on_healed(self.now_ns + watch.detection_ns());
                 }
                 match self.with_faults(out, |faults, out| faults.on_healed(id, result, out)) {
                     HealResult::Fine => {}

@@ -21,12 +21,15 @@ tests! {
         max_outage_makes_a_rejection_a_violation,
         a_former_leader_has_to_serve_again,
         so_has_a_leader_that_served_nothing,
+        so_has_a_leader_that_outlasted_a_fault,
+        other_errors_do_not_hide_a_broken_leader,
         try_reads_back_the_updates_of_each_node,
         a_new_lock_has_to_be_granted,
         a_released_lock_has_to_be_free,
         a_store_may_limit_its_writes,
         a_node_has_to_serve_what_all_others_serve,
         a_declared_rejection_does_not_cover_other_errors,
+        the_reads_of_a_suspect_are_checked,
         an_acknowledged_message_has_to_arrive,
         a_queue_may_be_full,
         most_deletes_have_to_succeed,
@@ -298,6 +301,46 @@ fn so_has_a_leader_that_served_nothing() {
     }
 }
 
+/// n1 leads for nine seconds, and n2 from then on.
+fn so_has_a_leader_that_outlasted_a_fault() {
+    let store = |broken_ms: std::ops::Range<u64>| {
+        Scripted::new(move |call| match (&*call.node.name, now_ms(call)) {
+            ("n1", ms) if broken_ms.contains(&ms) && call.f != "leader" => {
+                Some((503, "corrupt index".into()))
+            }
+            ("n1", ..9_000) | ("n2", 9_000..) => call.execute(),
+            _ => Some((421, "not leader".into())),
+        })
+        .with_node("leader = 'GET /leader'")
+        .fault(
+            1_000,
+            1_500,
+            json!({"kind": "pause", "target": {"nodes": ["n3"]}}),
+        )
+        .options("-t 10s")
+    };
+    store(0..0).gets(0, &[]);
+    store(4_000..9_000)
+        .gets(2, &["lasting-errors"])
+        .prints(&["(?s)n1 has stopped serving .*corrupt index"]);
+}
+
+/// n2 leads between n1 and n3, and its writes break after a second.
+fn other_errors_do_not_hide_a_broken_leader() {
+    for replicas_serve_reads in [false, true] {
+        Scripted::new(move |call| match (&*call.node.name, now_ms(call)) {
+            _ if replicas_serve_reads && call.f == "read" => call.execute(),
+            ("n2", 3_000..5_000) => Some((500, "corrupt index".into())),
+            ("n3", 4_000..5_000) if count(call.node, "stray") == 1 => Some((500, "try again".into())),
+            ("n1", ..2_000) | ("n2", 2_000..3_000) | ("n3", 5_000..) => call.execute(),
+            _ => Some((421, "not leader".into())),
+        })
+        .options("-t 6s --rate 100")
+        .gets(2, &["lasting-errors"])
+        .prints(&["(?s)n2 has stopped serving .*corrupt index"]);
+    }
+}
+
 fn try_reads_back_the_updates_of_each_node() {
     let store = |f: &'static str| {
         let store = Scripted::new(move |call| match call.f == f && call.node.name == "n3" {
@@ -389,6 +432,24 @@ fn a_declared_rejection_does_not_cover_other_errors() {
     };
     store(421).gets(0, &[]);
     store(503).gets(2, &["lasting-errors"]);
+}
+
+/// n2 is a replica that serves only its first read in the main phase. Only the exam reads one key so often.
+fn the_reads_of_a_suspect_are_checked() {
+    let store = |invents: bool| {
+        Scripted::new(move |call| match (&*call.node.name, call.f) {
+            ("n2", "write") => Some((421, "read-only".into())),
+            ("n2", "read") if call.node.data().contains_key(call.key) => match now_ms(call) {
+                ..3_000 if count(call.node, "reads") > 1 => Some((503, "busy".into())),
+                3_000.. if invents && count(call.node, call.key) > 5 => Some((200, 987_654.into())),
+                _ => call.execute(),
+            },
+            _ => call.execute(),
+        })
+        .options("-t 3s --fresh-keys off")
+    };
+    store(false).gets(0, &[]);
+    store(true).gets(1, &[]).prints(&["987654"]);
 }
 
 const QUEUE: &str = "enqueue = 'POST /enqueue/{{ key }}/{{ value }}'
