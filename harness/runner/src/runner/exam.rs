@@ -17,7 +17,7 @@ use perjury_workloads::lock::{ACQUIRE, RELEASE};
 use perjury_workloads::scan::{DELETE_RANGE, SCAN};
 use perjury_workloads::{Call, GapKind};
 
-use super::exchanges::function_of;
+use super::exchanges::{function_of, is_read};
 use super::recovery::WriteCheck;
 use crate::clients::{OpenOperation, Purpose};
 use crate::effects::{EffectCheck, Progress, Step, last_write, source_of};
@@ -298,8 +298,12 @@ impl Runner {
     }
 
     fn choose_call(&mut self, client: usize, series: &mut Series) -> Option<Call> {
+        let served = self.baseline.served_reads.get(&series.f).map(|(_, call)| call);
+        let failed = self.baseline.failed_calls.get(&series.f);
+        let failed = failed.and_then(|failed| failed.get(&series.node));
         if self.write_check.is_none() {
-            return Some(self.baseline.served_reads.get(&series.f)?.1.clone());
+            // The final reads may have found no data.
+            return served.or(failed.filter(|_| is_read(&series.f))).cloned();
         }
         if series.effects.is_some() {
             return self.choose_step(client, series);
@@ -312,14 +316,12 @@ impl Runner {
                 ..scan
             });
         }
-        let failed = self.baseline.failed_calls.get(&series.f);
-        if let Some(failed) = failed.and_then(|failed| failed.get(&series.node))
+        if let Some(failed) = failed
             && series.target == Target::Suspect
             && (!self.is_update(failed) || series.f == RELEASE)
         {
             // Unlike an update, it can be sent again.
-            let served = self.baseline.served_reads.get(&series.f);
-            return Some(served.map_or(failed, |(_, call)| call).clone());
+            return Some(served.unwrap_or(failed).clone());
         }
         let mut call = self.generate_like(client, |call| function_of(call) == series.f)?;
         let searched = series.search.as_ref().map(|(key, _)| key.clone());

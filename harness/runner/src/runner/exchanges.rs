@@ -53,6 +53,11 @@ pub(super) fn function_of(call: &Call) -> &str {
     }
 }
 
+/// Whether a recorded function returns data and changes nothing, not even a consumer's position.
+pub(super) fn is_read(f: &str) -> bool {
+    matches!(f, "read" | READ_ONLY_TXN | SCAN)
+}
+
 /// Whether a request was a read that found no value.
 fn found_nothing(f: &str, result: &Value) -> bool {
     match (f, result) {
@@ -199,8 +204,8 @@ impl Runner {
             }
             return self.seen.requests.record(exchange);
         }
-        if let (Stage::FinalRead, "read" | READ_ONLY_TXN | SCAN, Answer::Ok { value, .. }) =
-            (stage, f, answer)
+        if let (Stage::FinalRead, Answer::Ok { value, .. }) = (stage, answer)
+            && is_read(f)
         {
             self.baseline.on_final_read(f, asked, &open.call, value);
         }

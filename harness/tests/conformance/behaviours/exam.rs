@@ -30,6 +30,7 @@ tests! {
         a_node_has_to_serve_what_all_others_serve,
         a_declared_rejection_does_not_cover_other_errors,
         the_reads_of_a_suspect_are_checked,
+        so_are_its_reads_of_an_empty_store,
         an_acknowledged_message_has_to_arrive,
         a_queue_may_be_full,
         most_deletes_have_to_succeed,
@@ -447,6 +448,25 @@ fn the_reads_of_a_suspect_are_checked() {
             _ => call.execute(),
         })
         .options("-t 3s --fresh-keys off")
+    };
+    store(false).gets(0, &[]);
+    store(true).gets(1, &[]).prints(&["987654"]);
+}
+
+/// As above, but the main phase accepts only a few writes. Deletes remove them, so the final reads find nothing.
+fn so_are_its_reads_of_an_empty_store() {
+    let store = |invents: bool| {
+        Scripted::new(move |call| match (&*call.node.name, call.f, now_ms(call)) {
+            ("n2", "write" | "delete", _) => Some((421, "read-only".into())),
+            (_, "write", ..3_200) if count(call.node, "writes") > 12 => Some((421, "full".into())),
+            ("n2", "read", 1_500..3_200) => Some((503, "busy".into())),
+            ("n2", "read", 3_200..) if invents && count(call.node, &format!("reads of {}", call.key)) > 5 => {
+                Some((200, 987_654.into()))
+            }
+            _ => call.execute(),
+        })
+        .with_lines("delete = 'POST /delete/{{ key }}'")
+        .options("-w delete -t 3s --rate 200 --keys 1 --fresh-keys off")
     };
     store(false).gets(0, &[]);
     store(true).gets(1, &[]).prints(&["987654"]);
