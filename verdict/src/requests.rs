@@ -181,7 +181,7 @@ impl Exchange {
     }
 
     /// The status code that its error begins with.
-    pub(crate) fn status(&self) -> Option<u16> {
+    pub fn status(&self) -> Option<u16> {
         self.error_words().find_map(|word| word.parse().ok())
     }
 

@@ -21,11 +21,14 @@ const SUCCESSES_TO_RECOVER: u32 = 3;
 /// A success makes up for this many failures.
 const SUCCESS_WEIGHT: u32 = 2;
 
-/// The remaining failures count if the function's usual share of successes makes them less likely than this.
+/// The remaining failures count if the function's other results make them less likely than this.
 const MAX_PROBABILITY: f64 = 0.001;
 
 /// For how long a node may still be reported as the leader after it has stepped down.
 const REPORT_DELAY_NS: u64 = 300 * MS;
+
+/// Numbers of failures by their status code.
+type Statuses = BTreeMap<Option<u16>, u32>;
 
 /// The failures of one function at a node.
 #[derive(Debug, Default)]
@@ -35,6 +38,8 @@ struct Failures {
     unconfirmed: (u32, u32),
     /// When those were sent that count if the node was reported as the leader then.
     sent_ns: Vec<u64>,
+    /// All since the node last recovered.
+    statuses: Statuses,
     successes_in_a_row: u32,
     /// The error of the first unconfirmed one, and one that counts.
     first_error: String,
@@ -46,8 +51,23 @@ struct Failures {
 struct Totals {
     served: u32,
     /// Those that may have failed at a leader.
-    failed: u32,
+    failed: Statuses,
     last_server: Option<Node>,
+}
+
+impl Failures {
+    /// How likely they are by chance. Frequent failures with one status, such as 404, do not explain those with another.
+    fn probability(&self, totals: &Totals) -> f64 {
+        let others = totals.failed.values().sum::<u32>().saturating_sub(self.count);
+        let chance = |similar: u32, times: u32| {
+            (f64::from(similar + 2) / f64::from(totals.served + others + 2)).powf(times.into())
+        };
+        let by_status = self.statuses.iter().map(|(status, own)| {
+            let counted = self.count.min(*own);
+            chance(totals.failed[status] - counted, counted)
+        });
+        by_status.fold(chance(others, self.count), f64::min)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -56,6 +76,9 @@ pub(crate) struct FormerLeaders {
     leader: Option<Node>,
     /// The leaders that `leader` has reported, and when.
     terms: Vec<(Node, Range<u64>)>,
+    /// The nodes that failed what others kept redirecting to them while no leader served, and when.
+    redirect_terms: Vec<(Node, Range<u64>)>,
+    leader_served_ns: u64,
     /// The reported leader that a fault may have deposed, and until when the nodes may name it anyway.
     doubted: Option<Node>,
     doubt_ends_ns: u64,
@@ -94,6 +117,7 @@ impl FormerLeaders {
         (totals.served, totals.last_server) = (totals.served + 1, Some(node));
         self.redirected.extend(exchange.responder.map(|_| f.to_owned()));
         if needs_leader || self.redirected.contains(f) {
+            self.leader_served_ns = exchange.last_at;
             let has_stayed = self.leader.replace(node) == Some(node);
             let count_new = |all: &BTreeMap<_, Failures>| all.values().map(|one| one.unconfirmed.1).sum();
             let all_new: u32 = self.failures.values().map(count_new).sum();
@@ -125,6 +149,9 @@ impl FormerLeaders {
             failures.count = failures.count.saturating_sub(weight);
             let remaining = failures.sent_ns.len().saturating_sub(weight as usize);
             failures.sent_ns.truncate(remaining);
+            if weight == u32::MAX {
+                failures.statuses.clear();
+            }
         }
     }
 
@@ -153,7 +180,19 @@ impl FormerLeaders {
         if !is_unusual && !may_lead {
             return;
         }
-        self.totals.entry(f.to_owned()).or_default().failed += 1;
+        // A redirect names the leader as a report does.
+        let sent_ns = exchange.sent_at();
+        if exchange.responder.is_some() && sent_ns >= self.doubt_ends_ns {
+            match self.redirect_terms.last_mut() {
+                Some((last, term)) if *last == node && term.start >= self.leader_served_ns => {
+                    term.end = sent_ns.saturating_sub(REPORT_DELAY_NS);
+                }
+                _ => self.redirect_terms.push((node, sent_ns..sent_ns)),
+            }
+        }
+        let status = exchange.status().filter(|_| exchange.has_response());
+        let totals = self.totals.entry(f.to_owned()).or_default();
+        *totals.failed.entry(status).or_default() += 1;
         let failures = self
             .failures
             .entry(node)
@@ -161,8 +200,9 @@ impl FormerLeaders {
             .entry(f.to_owned())
             .or_default();
         failures.successes_in_a_row = 0;
-        if is_unusual && (self.doubted != Some(node) || exchange.sent_at() >= self.doubt_ends_ns) {
-            failures.sent_ns.push(exchange.sent_at());
+        *failures.statuses.entry(status).or_default() += 1;
+        if is_unusual && (self.doubted != Some(node) || sent_ns >= self.doubt_ends_ns) {
+            failures.sent_ns.push(sent_ns);
             failures.error.clone_from(&exchange.error);
         }
         if may_lead {
@@ -181,16 +221,15 @@ impl FormerLeaders {
             functions.retain(|f, _| !requests.needs_no_leader(f) || self.redirected.contains(f));
             let has_moved = |f: &String| self.totals[f].last_server.is_some_and(|last| last != node);
             functions.retain(|f, _| self.leader != Some(node) || has_moved(f));
-            let terms = self.terms.iter().filter(|(leader, _)| *leader == node);
+            let terms = self.terms.iter().chain(&self.redirect_terms);
+            let terms = terms.filter(|(leader, _)| *leader == node);
             let has_led = |at_ns: &&u64| terms.clone().any(|(_, term)| term.contains(at_ns));
             let (mut total, mut probability) = (0, 1.0);
             for (f, failures) in &mut functions {
                 let reported = failures.sent_ns.iter().filter(has_led).count();
                 failures.count = failures.count.max(reported as u32);
-                let Totals { served, failed, .. } = self.totals[f];
-                let share = f64::from(served) / f64::from(served + failed.saturating_sub(failures.count) + 2);
                 total += failures.count;
-                probability *= (1.0 - share).powf(failures.count.into());
+                probability *= failures.probability(&self.totals[f]);
             }
             let worst = functions.into_iter().max_by_key(|(_, failures)| failures.count);
             if let Some((f, failures)) =
