@@ -138,6 +138,13 @@ fn word(random: &mut Random) -> String {
     (0..3 + random.below(2)).flat_map(|_| syllable(random)).collect()
 }
 
+/// A message cannot have two fields of one name.
+fn field_names<const N: usize>(random: &mut Random) -> [String; N] {
+    let mut used = std::collections::BTreeSet::new();
+    let mut names = std::iter::repeat_with(|| word(random)).filter(|name| used.insert(name.clone()));
+    std::array::from_fn(|_| names.next().expect("an endless iterator"))
+}
+
 fn words(random: &mut Random) -> String {
     Vec::from_iter((0..=random.below(3)).map(|_| word(random))).join(" ")
 }
@@ -167,7 +174,7 @@ impl Case {
                 .filter(|_| random.percent(35))
                 .collect(),
             has_not_found: random.percent(50),
-            names: std::array::from_fn(|_| word(random)),
+            names: field_names(random),
             errors: (0..random.pick(&[1, 1, 3, 12])).map(|_| words(random)).collect(),
             mismatch: words(random),
             missing: words(random),
