@@ -100,9 +100,13 @@ impl Scenario for Case {
             (Truth::Unproven, Verdict::Valid) if is_cut_short => Some(Mistake::MissedViolation),
             // A busy machine may disturb any real run.
             (Truth::Violated, Verdict::Unknown) if !outcome.is_disturbed && mode == Mode::Simulated => {
-                if folder.read(OUTPUT).contains(files::FORMS_ARE_NORMAL) {
-                    let mut case = self.clone();
-                    case.habits.insert(Habit::DeclaresFormsNormal);
+                let hints = [
+                    (files::FORMS_ARE_NORMAL, Habit::DeclaresFormsNormal),
+                    ("let `renew_login`", Habit::RenewsLogin),
+                ];
+                let (output, mut case) = (folder.read(OUTPUT), self.clone());
+                let mut offered = hints.into_iter().filter(|(hint, _)| output.contains(hint));
+                if offered.any(|(_, habit)| case.habits.insert(habit)) {
                     // The verdict without the hint still counts for the shares.
                     return Ok(Outcome {
                         verdict,
