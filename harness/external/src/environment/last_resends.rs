@@ -66,12 +66,11 @@ impl ExternalCluster {
             for node in self.client_nodes() {
                 match self.read_around(node, &read, update) {
                     Ok([before, after]) => {
-                        let lacks_data =
-                            |result| self.lacks_data(&finished.history, &read, &update.key, result);
+                        let key = self.calls.objects.history_key(&update.key);
+                        let lacks_data = |result| self.lacks_data(&finished.history, &read, key, result);
                         if lacks_data(&before) {
                             let message = format!(
-                                "after the exam, a read of {} at {node} lacked what the final reads had returned",
-                                update.key
+                                "after the exam, a read of {key} at {node} lacked what the final reads had returned"
                             );
                             return Some(Gap::new(GapKind::StrayValue, message));
                         }

@@ -66,6 +66,12 @@ impl Objects {
         self.names = (start_ns / 1_000_000 + 1) * NAMES_PER_MS;
     }
 
+    /// The history's key for the key of a request that was sent.
+    pub fn history_key<'a>(&'a self, name: &'a str) -> &'a str {
+        let found = self.created.iter().find(|(_, object)| object.name == name);
+        found.map_or(name, |(key, _)| key)
+    }
+
     /// A transaction has no key, and so no object.
     pub fn prepare(&mut self, request: Request) -> Next {
         if !self.is_enabled || request.key.is_empty() {
