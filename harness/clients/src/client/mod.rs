@@ -572,6 +572,7 @@ impl TemplateClient<'_> {
             new_form: new_form.flatten().map(Box::new),
             is_empty,
             is_declined: reply.kind == StatusKind::Rejected
+                || reply.kind == StatusKind::NotFound && !matches!(decision.outcome, Outcome::Ok(_))
                 || reply.status == 0 && reply.error.is_none() && is_rejected,
             ..details_of(reply)
         });
