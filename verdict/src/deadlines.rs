@@ -51,14 +51,15 @@ pub(crate) fn known_rejection(it: &Suspect<'_>) -> Option<String> {
         .doubt(DoubtKind::ExpiredToken)
         .filter(|_| it.class != Class::NotReady);
     let mut nodes = it.own_attempts();
-    // A node that is not ready has no attempts. No login explains that it does not respond.
-    let probes = it.run.requests.of(Stage::Recovery);
-    let mut probes = probes.filter(|one| Some(one.node) == it.node).peekable();
-    let is_silent = probes.peek().is_some() && probes.all(|one| one.contact == Contact::NoResponse);
+    // A node that is not ready has no attempts. It may delay its response to a bad login, but it would accept the connection.
+    let probe = it
+        .node
+        .and_then(|node| it.run.requests.last(Stage::Recovery, node));
+    let is_closed = probe.is_some_and(|one| (one.ending, one.contact) == (Ending::Fail, Contact::NoResponse));
     if rejections(it).any(|one| one.ending == Ending::Unreadable) {
         Some("a response could not be interpreted".to_owned())
     } else if let Some(doubt) = it.doubt(DoubtKind::ExpiredLogin).or(token)
-        && !is_silent
+        && !is_closed
         && nodes.all(|last| rejections_at(it, last.node).any(Exchange::has_response))
     {
         Some(doubt)

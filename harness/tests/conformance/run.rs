@@ -105,10 +105,10 @@ impl Scenario for Case {
                     ("let `renew_login`", Habit::RenewsLogin),
                 ];
                 let (output, mut case) = (folder.read(OUTPUT), self.clone());
-                // No login explains that a node does not listen.
-                let mut offered = hints
-                    .into_iter()
-                    .filter(|(hint, _)| output.contains(hint) && !self.is(Bug::NeverListensAgain));
+                // A login only explains that a node is not ready.
+                let mut offered = hints.into_iter().filter(|(hint, habit)| {
+                    output.contains(hint) && (*habit != Habit::RenewsLogin || self.is(Bug::NeverReadyAgain))
+                });
                 if offered.any(|(_, habit)| case.habits.insert(habit)) {
                     // The verdict without the hint still counts for the shares.
                     return Ok(Outcome {

@@ -8,6 +8,7 @@ use crate::conformance::scripted::Scripted;
 
 tests! {
     []: a_login_that_a_restart_invalidated_is_renewed_or_excuses_the_store,
+        a_node_may_delay_its_response_to_an_old_login,
         data_that_is_hidden_after_a_logout_is_not_lost,
         a_request_that_may_still_take_effect_is_awaited;
 }
@@ -34,6 +35,31 @@ fn a_login_that_a_restart_invalidated_is_renewed_or_excuses_the_store() {
     store("").gets(2, &[]).prints(&["renew_login"]);
     store("renew_login = 'never'").gets(1, &[]).omits("from_setup");
     store("renew_login = 'POST /login'").gets(0, &[]);
+}
+
+fn a_node_may_delay_its_response_to_an_old_login() {
+    let store = Scripted::new(|call| {
+        let token = format!("session-{}", call.node.data()["#start"]);
+        match call.f {
+            "login" => Some((200, json!({"token": token}))),
+            "health" if !call.node.is_restarted => Some((200, true.into())),
+            _ if call.message.path.ends_with(&token) => call.execute(),
+            f => {
+                sleep(if f == "health" { 3_000 } else { 0 });
+                Some((401, "log in again".into()))
+            }
+        }
+    });
+    store
+        .with_start(|node| _ = count(node, "start"))
+        .with_node("ready = 'client: GET /health/x'")
+        .edit("key }}\"", "key }}?{{ token }}\"")
+        .edit("value }}", "value }}?{{ token }}")
+        .with_lines("url = 'http://{{ http }}'\nsetup = 'POST /login'\nfrom_setup.token = 'json.token'")
+        .kill(2_000, &["n1"])
+        .options("--nodes 1 -t 4s")
+        .gets(2, &[])
+        .prints(&["renew_login"]);
 }
 
 /// RFC 9110, section 15.5.4, allows 404 instead of 403.
