@@ -103,6 +103,9 @@ pub struct Exchange {
     /// Whether the node rejected it without blaming itself, in a protocol without status codes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_declined: bool,
+    /// Whether the protocol is known to have no status codes like HTTP's, so that a number in the error is none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_status: bool,
     /// How they ended.
     pub ending: Ending,
     /// Whether the node responded.
@@ -182,11 +185,12 @@ impl Exchange {
 
     /// The status code that its error begins with.
     pub fn status(&self) -> Option<u16> {
-        self.error_words().find_map(|word| word.parse().ok())
+        let status = self.error_words().find_map(|word| word.parse().ok());
+        status.filter(|_| !self.lacks_status)
     }
 
     /// Whether the node responded with an error whose status or code does not blame the server.
-    pub(crate) fn has_rejection_status(&self) -> bool {
+    pub fn has_rejection_status(&self) -> bool {
         let is_rejection = |status| (200..500).contains(&status) && status != REQUEST_TIMEOUT;
         self.has_response() && (self.is_declined || self.status().is_some_and(is_rejection))
     }

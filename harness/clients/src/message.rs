@@ -224,6 +224,9 @@ pub struct Details {
     /// Whether the node rejected the request without blaming itself, in a protocol without status codes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_declined: bool,
+    /// Whether it is an error in such a protocol.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_status: bool,
     /// Why the result is no evidence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ambiguity: Option<Ambiguity>,

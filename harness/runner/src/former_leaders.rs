@@ -27,8 +27,8 @@ const MAX_PROBABILITY: f64 = 0.001;
 /// For how long a node may still be reported as the leader after it has stepped down.
 const REPORT_DELAY_NS: u64 = 300 * MS;
 
-/// Numbers of failures by their status code.
-type Statuses = BTreeMap<Option<u16>, u32>;
+/// Numbers of failures by their status code, and by whether they are rejections: some protocols have no such code.
+type Statuses = BTreeMap<(Option<u16>, bool), u32>;
 
 /// The failures of one function at a node.
 #[derive(Debug, Default)]
@@ -191,6 +191,7 @@ impl FormerLeaders {
             }
         }
         let status = exchange.status().filter(|_| exchange.has_response());
+        let status = (status, exchange.has_rejection_status());
         let totals = self.totals.entry(f.to_owned()).or_default();
         *totals.failed.entry(status).or_default() += 1;
         let failures = self
@@ -240,6 +241,61 @@ impl FormerLeaders {
                     .entry(node)
                     .or_insert((f, failures.error));
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use perjury_verdict::requests::{Contact, Stage};
+
+    use super::*;
+
+    fn write(node: u16, error: &str, at_ms: u64) -> Exchange {
+        Exchange {
+            stage: Stage::Main,
+            node: Node(node),
+            responder: None,
+            f: Some("write".to_owned()),
+            variant: 0,
+            is_known_size: false,
+            is_refused: false,
+            is_declined: error.starts_with("NOT_FOUND"),
+            lacks_status: true,
+            ending: if error.is_empty() {
+                Ending::Ok
+            } else {
+                Ending::Info
+            },
+            contact: Contact::Responded,
+            error: error.to_owned(),
+            count: 1,
+            first_at: at_ms * MS,
+            last_at: at_ms * MS,
+            fastest_ns: 0,
+        }
+    }
+
+    #[test]
+    fn frequent_rejections_do_not_explain_other_errors() {
+        for (error, has_stopped) in [("INTERNAL shard 404", true), ("NOT_FOUND lease 512", false)] {
+            let (mut leaders, mut requests) = (FormerLeaders::default(), Requests::default());
+            leaders.on_reported(Some(Node(1)), 0);
+            for at_ms in 0..404 {
+                match (at_ms, at_ms % 4) {
+                    (400.., _) => leaders.on_failed(&write(1, error, at_ms), "write", &requests, false),
+                    (_, 0) => leaders.on_failed(&write(1, "NOT_FOUND", at_ms), "write", &requests, false),
+                    _ => leaders.on_served(&write(1, "", at_ms), "write", true),
+                }
+            }
+            leaders.on_reported(Some(Node(2)), 1_000 * MS);
+            leaders.on_served(&write(2, "", 1_000), "write", true);
+            leaders.report(&mut requests);
+            assert_eq!(
+                requests.stopped_serving.contains_key(&Node(1)),
+                has_stopped,
+                "{error}"
+            );
         }
     }
 }

@@ -90,6 +90,8 @@ pub struct Receipt {
     pub is_refused: bool,
     /// Whether the node rejected the request, in a protocol without status codes.
     pub is_declined: bool,
+    /// Whether the protocol is known to have no status codes.
+    pub lacks_status: bool,
 }
 
 /// An input of the runner.

@@ -25,6 +25,7 @@ pub fn add(run: &mut Observations, stage: Stage, node: u16, ending: Ending) {
         variant: 0,
         is_refused: false,
         is_declined: false,
+        lacks_status: false,
         is_known_size: true,
         ending,
         contact: Contact::Responded,

@@ -28,7 +28,8 @@ use crate::protocol::http::has_next_page;
 use crate::protocol::secrets::{Secrets, Source};
 use crate::protocol::text::recognize;
 use crate::protocol::{
-    Connection, Destination, Exchange, Reply, StatusKind, StreamEnd, abbreviate, grpc, http, zookeeper,
+    Connection, Destination, Exchange, Format, Reply, StatusKind, StreamEnd, abbreviate, grpc, http,
+    zookeeper,
 };
 use crate::statements::Statements;
 pub use logins::Logins;
@@ -597,6 +598,7 @@ fn details_of(reply: &Reply) -> Details {
         is_denied: reply.kind == StatusKind::Denied,
         is_throttled: reply.kind == StatusKind::Throttled
             || reply.error.as_deref().is_some_and(is_over_quota),
+        lacks_status: reply.error.is_some() && matches!(reply.format, Format::Value | Format::Message),
         ..Details::default()
     }
 }

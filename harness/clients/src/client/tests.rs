@@ -309,6 +309,7 @@ fn rejections_and_quotas_are_known_by_their_code() {
     let coded = |code: &str| Reply::of_error(code.to_owned(), format!("{code} no"));
     for (reply, expected) in [
         (grpc::error_reply("FAILED_PRECONDITION", "no"), (true, false)),
+        (grpc::error_reply("NOT_FOUND", "no leaderboard"), (true, false)),
         (grpc::error_reply("RESOURCE_EXHAUSTED", "no"), (false, true)),
         (grpc::error_reply("INTERNAL", "no"), (false, false)),
         (coded("OOM"), (false, true)),
@@ -322,6 +323,7 @@ fn rejections_and_quotas_are_known_by_their_code() {
         };
         let details = run(file, request, vec![reply]).details.expect("details");
         assert_eq!((details.is_declined, details.is_throttled), expected, "{text}");
+        assert!(details.lacks_status, "{text}");
     }
 }
 

@@ -395,6 +395,7 @@ impl Calls {
         let is_refused =
             details.is_some_and(|details| details.is_denied && may_expire || details.is_throttled);
         let is_declined = details.is_some_and(|details| details.is_declined);
+        let lacks_status = details.is_some_and(|details| details.lacks_status);
         let contact = match response.responded {
             Some(true) if response.temporary => Contact::Busy,
             Some(true) => Contact::Responded,
@@ -414,6 +415,7 @@ impl Calls {
             ambiguity: is_redacted.then_some(Ambiguity::Redacted).or(ambiguity),
             is_refused,
             is_declined,
+            lacks_status,
         };
         Some((
             Input::Reported {

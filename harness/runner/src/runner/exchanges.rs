@@ -96,6 +96,7 @@ impl Runner {
             is_known_size: false,
             is_refused: receipt.is_refused,
             is_declined: receipt.is_declined,
+            lacks_status: receipt.lacks_status,
             ending,
             contact: match receipt.contact {
                 _ if !matches!(ending, Ending::Fail | Ending::Info) => Contact::Responded,

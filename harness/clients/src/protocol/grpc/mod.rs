@@ -312,9 +312,12 @@ pub fn error_reply(code: &str, message: &str) -> Reply {
             // Some services also use it when they have no leader.
             "NOT_FOUND" if !message.to_lowercase().contains("leader") => StatusKind::NotFound,
             "UNAUTHENTICATED" | "PERMISSION_DENIED" => StatusKind::Denied,
-            "INVALID_ARGUMENT" | "FAILED_PRECONDITION" | "OUT_OF_RANGE" | "ALREADY_EXISTS" | "ABORTED" => {
-                StatusKind::Rejected
-            }
+            "NOT_FOUND"
+            | "INVALID_ARGUMENT"
+            | "FAILED_PRECONDITION"
+            | "OUT_OF_RANGE"
+            | "ALREADY_EXISTS"
+            | "ABORTED" => StatusKind::Rejected,
             "UNAVAILABLE" => StatusKind::Busy,
             "RESOURCE_EXHAUSTED" => StatusKind::Throttled,
             "DEADLINE_EXCEEDED" => StatusKind::Pending,
