@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use perjury_core::history::PRECONDITION_FAILED;
 use perjury_core::history::access::elements_of;
 use perjury_core::{Function, Key, Operation, Outcome, Value};
 use perjury_nemesis::Node;
@@ -12,7 +13,7 @@ use perjury_workloads::scan::SCAN;
 /// All nodes serve a request if each did this often in turn, with no error in between. Once is not enough: the leader moves.
 const ROUNDS: u32 = 3;
 
-const MAX_WRITTEN_KEYS: usize = 7;
+const MAX_KEYS: usize = 7;
 
 #[derive(Debug, Default)]
 pub(crate) struct Baseline {
@@ -31,6 +32,8 @@ pub(crate) struct Baseline {
     has_deletes: bool,
     /// The keys on which each function last wrote.
     written_keys: BTreeMap<String, VecDeque<Key>>,
+    /// The keys on which it last failed, unless it has been served there since.
+    failed_keys: BTreeMap<String, VecDeque<Key>>,
     /// By function: a read that finds data after the faults, and its node. Some nodes serve only keys that exist.
     pub(crate) served_reads: BTreeMap<String, (Node, Call)>,
     /// By function and node: the last call that failed, unless one has succeeded since in the main phase.
@@ -88,7 +91,14 @@ impl Baseline {
                 .or_default();
             if operation.completion.outcome == Outcome::Ok && !keys.contains(key) {
                 keys.push_front(key.clone());
-                keys.truncate(MAX_WRITTEN_KEYS);
+                keys.truncate(MAX_KEYS);
+            }
+            let failed = self.failed_keys.entry(operation.f.name().to_owned()).or_default();
+            failed.retain(|other| other != key);
+            let error = operation.completion.error.as_deref();
+            if error.is_some_and(|error| error != PRECONDITION_FAILED) {
+                failed.push_front(key.clone());
+                failed.truncate(MAX_KEYS);
             }
         } else if operation.completion.outcome == Outcome::Ok {
             self.reads_lists |= matches!(operation.completion.value, Value::List(_));
@@ -120,6 +130,11 @@ impl Baseline {
     pub(crate) fn written_key(&self, f: &str, turn: u64) -> Option<Key> {
         let keys = self.written_keys.get(f)?;
         keys.get((turn as usize).checked_rem(keys.len())?).cloned()
+    }
+
+    /// The keys of a shard that has stopped serving a function would be among these, and no longer among the written ones.
+    pub(crate) fn failed_keys(&self, f: &str) -> impl Iterator<Item = &Key> {
+        self.failed_keys.get(f).into_iter().flatten()
     }
 
     /// Whether the result of a read is a single value, or one that was served before.

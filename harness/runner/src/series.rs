@@ -69,6 +69,8 @@ pub(crate) struct Series {
     pub effects: Option<EffectCheck>,
     /// Set if it writes this key, which does not exist yet.
     pub new_key: Option<Key>,
+    /// Set if it repeats an update of this key, which failed. It ends at a success, or once all nodes have only rejected it.
+    pub failed_key: Option<Key>,
     pub error: String,
     /// When the next request is due; `None` while one is in flight.
     pub due_ns: Option<u64>,
@@ -100,6 +102,7 @@ impl Series {
             shared_failures: 0,
             effects: None,
             new_key: None,
+            failed_key: None,
             error: String::new(),
             due_ns: Some(0),
             client: 0,
@@ -198,6 +201,7 @@ impl Series {
         match self.is_flawless() {
             // Its last failure is not counted yet.
             _ if self.search.is_some() => false,
+            _ if self.failed_key.is_some() => self.served > 0 || !self.has_errors,
             // Only a leader may serve the request, or the store's state may forbid it.
             _ if self.shared_failures >= MIN_SHARED_FAILURES + 2 * self.failures() => true,
             _ if self.needs_one && !self.needs_streak() => self.served > 0,

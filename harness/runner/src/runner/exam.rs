@@ -21,7 +21,7 @@ use super::exchanges::{function_of, is_read};
 use super::recovery::WriteCheck;
 use crate::clients::{OpenOperation, Purpose};
 use crate::effects::{EffectCheck, Progress, Step, last_write, source_of};
-use crate::fresh_keys::FreshKeys;
+use crate::fresh_keys::{FreshKeys, is_fresh};
 use crate::options::MS;
 use crate::record::OperationResult;
 use crate::runner::Runner;
@@ -77,7 +77,7 @@ impl Runner {
         let Some((Some(last), leader)) = accepted.map(|one| (one.f.as_deref(), one.node)) else {
             return self.finish_test(out);
         };
-        let (mut series, mut checks) = (Vec::new(), VecDeque::new());
+        let (mut series, mut checks, mut retries) = (Vec::new(), VecDeque::new(), Vec::new());
         for f in BTreeSet::from_iter(requests.earlier_successes().filter_map(|one| one.f.as_deref())) {
             let is_repeatable = self.is_repeatable(f);
             // If the file does not recognize a mismatch, that looks like an error.
@@ -90,6 +90,13 @@ impl Runner {
                 series.extend(self.plan_series(f, leader, !is_repeatable));
             }
             checks.extend(self.plan_effect_checks(f, leader));
+            if is_readable && is_repeatable && self.restart.is_none() {
+                retries.extend(self.baseline.failed_keys(f).map(|key| {
+                    let mut retry = Series::new(f, leader, Target::Leader, 0.0, false);
+                    retry.failed_key = Some(key.clone());
+                    retry
+                }));
+            }
         }
         let new_key = self.fresh_keys.as_ref().and_then(FreshKeys::unused_key);
         if new_key.is_some() && self.restart.is_none() {
@@ -97,6 +104,7 @@ impl Runner {
             creation.new_key = new_key;
             checks.push_back(creation);
         }
+        checks.extend(retries);
         let has_leader = series
             .iter()
             .any(|one| one.f == last && one.target == Target::Leader);
@@ -325,7 +333,10 @@ impl Runner {
         }
         let mut call = self.generate_like(client, |call| function_of(call) == series.f)?;
         let searched = series.search.as_ref().map(|(key, _)| key.clone());
-        call = self.with_known_key(call, searched.or(series.new_key.clone()));
+        call = self.with_known_key(
+            call,
+            searched.or(series.new_key.clone()).or(series.failed_key.clone()),
+        );
         if let (Function::Cas, Value::List(pair)) = (&call.f, &call.value)
             && let [Value::Nil, new] = &pair[..]
         {
@@ -473,7 +484,14 @@ impl Runner {
             let error = end.error.as_deref().filter(|error| !is_legal(error));
             series.has_errors |= self
                 .last_exchange(series)
-                .is_some_and(Exchange::is_unexplained_error);
+                .is_some_and(|one| match &series.failed_key {
+                    // A store may limit its keys.
+                    Some(key) if is_fresh(key) && one.ending == Ending::Fail && one.may_be_rejection() => {
+                        false
+                    }
+                    Some(_) => !one.is_refused && !one.has_rejection_status(),
+                    None => one.is_unexplained_error(),
+                });
             // A queue may be full.
             let is_refusal =
                 series.needs_one && end.outcome == Outcome::Fail && f != "delete" && series.new_key.is_none();
@@ -618,6 +636,12 @@ impl Runner {
                     .requests
                     .failing_writes
                     .extend(error.map(|error| (series.node, error)));
+            } else if let Some(key) = &series.failed_key {
+                let message = format!(
+                    "after the faults, every {} of {key} failed: {}",
+                    series.f, series.error
+                );
+                self.add_gap(GapKind::LastingErrors, message);
             } else if series.new_key.is_some() {
                 let text = format!("the last writes of fresh keys failed with {}", series.error);
                 self.seen

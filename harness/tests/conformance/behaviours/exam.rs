@@ -39,6 +39,7 @@ tests! {
         a_log_may_lag,
         a_node_may_not_break_at_the_last_resends,
         a_new_key_has_to_be_accepted,
+        every_shard_has_to_accept_updates,
         a_resend_after_the_test_must_change_nothing;
 }
 
@@ -555,6 +556,23 @@ fn a_new_key_has_to_be_accepted() {
         is_new.then(|| Some((500, "no index".into())))
     })
     .gets(2, &["fixed-keys"]);
+}
+
+fn every_shard_has_to_accept_updates() {
+    let store = |status| {
+        let store = Scripted::new(move |call| {
+            let shard = call.key.bytes().map(u32::from).sum::<u32>() % 9;
+            match shard == 0 && call.f != "read" && call.node.is_restarted {
+                true => Some((status, "the shard is read-only".into())),
+                false => call.execute(),
+            }
+        });
+        one_node(store).kill(1_500, &["n1"]).options("-t 8s --rate 200")
+    };
+    store(503)
+        .gets(2, &["lasting-errors"])
+        .prints(&["(?s)every.*failed.*read-only"]);
+    store(402).gets(0, &[]);
 }
 
 fn a_node_may_not_break_at_the_last_resends() {
