@@ -18,15 +18,26 @@ const RELIABLE_PERCENT: u64 = 80;
 const QUOTA_HINT: &str = "Lower --rate, or get a token with `login` under [client]";
 
 /// The attempts at a node that got no server error, unless server errors were more frequent and went on after any node had
-/// responded so.
+/// responded so. For a node that mostly responded as a follower, those of the other nodes count.
 fn rejections_at<'a>(it: &Suspect<'a>, node: Node) -> impl Iterator<Item = &'a Exchange> {
     let all = it.attempts.iter().copied().filter(move |one| one.node == node);
-    let errors = all.clone().filter(|one| one.is_server_error());
-    all.filter(move |one| {
+    all.clone().filter(move |one| {
         let same = it.attempts.iter().filter(|other| other.repeats(one));
-        let first_at = same.map(|other| other.first_at).fold(one.first_at, u64::min);
-        let prevails = |error: &Exchange| error.count > one.count && error.last_at > first_at;
-        !one.is_server_error() && !errors.clone().any(prevails)
+        let first_at = same
+            .clone()
+            .map(|other| other.first_at)
+            .fold(one.first_at, u64::min);
+        let outlasts = |other: &Exchange, count| other.count > count && other.last_at > first_at;
+        let mut prevailing = all.clone().filter(|other| outlasts(other, one.count));
+        // The leader may move, so that each node gives only some of the rejections.
+        let total = same.map(|other| other.count).sum();
+        let is_outlasted = it
+            .attempts
+            .iter()
+            .any(|other| other.is_server_error() && outlasts(other, total));
+        !one.is_server_error()
+            && !prevailing
+                .any(|other| other.is_server_error() || is_outlasted && it.run.requests.is_followers(other))
     })
 }
 

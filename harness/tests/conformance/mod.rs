@@ -63,10 +63,10 @@ const SEEDS: u64 = 900;
 const REAL_SEEDS: [u64; 3] = [31, 35, 32];
 
 /// Cases whose verdict depends on a single rule. Such a case comes once in many thousand seeds.
-const RARE_SEEDS: [u64; 24] = [
+const RARE_SEEDS: [u64; 26] = [
     2013517, 2070828, 2083165, 2131349, 2136846, 2216302, 3009892, 3022474, 3038801, 3054574, 3078315,
     5069980, 7000628, 7004544, 8102117, 8173071, 8186718, 8191574, 11007782, 12041456, 12422350, 13031141,
-    13032827, 13040860,
+    13032827, 13040860, 14213064, 14223700,
 ];
 
 tests! {

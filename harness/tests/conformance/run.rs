@@ -105,9 +105,10 @@ impl Scenario for Case {
                     ("let `renew_login`", Habit::RenewsLogin),
                 ];
                 let (output, mut case) = (folder.read(OUTPUT), self.clone());
-                // A login only explains that a node is not ready.
+                // A login only explains that a node listens and is not ready.
+                let may_be_login = output.contains("`ready` failed") && !self.is(Bug::NeverListensAgain);
                 let mut offered = hints.into_iter().filter(|(hint, habit)| {
-                    output.contains(hint) && (*habit != Habit::RenewsLogin || self.is(Bug::NeverReadyAgain))
+                    output.contains(hint) && (*habit != Habit::RenewsLogin || may_be_login)
                 });
                 if offered.any(|(_, habit)| case.habits.insert(habit)) {
                     // The verdict without the hint still counts for the shares.
