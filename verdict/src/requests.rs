@@ -197,7 +197,7 @@ impl Exchange {
 
     /// Whether the node reported an error of its own that is neither temporary nor classified by the file, such as HTTP's 500.
     pub fn is_server_error(&self) -> bool {
-        self.may_be_server_error() && self.status().is_some()
+        self.may_be_server_error() && self.status().is_some() && !self.is_declined
     }
 
     /// The same, or such an error without a status code.

@@ -121,3 +121,14 @@ fn overload_leaves_a_start_with_lasting_server_errors_unresolved() {
         assert_eq!(record_of(&run).unresolved_failures().len(), count);
     }
 }
+
+#[test]
+fn a_number_does_not_make_a_rejection_a_server_error() {
+    let mut error = crate::observed::healthy().requests.exchanges.remove(0);
+    error.ending = perjury_verdict::requests::Ending::Info;
+    error.error = "DENIED lease 512 ended".to_owned();
+    for is_declined in [false, true] {
+        error.is_declined = is_declined;
+        assert_eq!(error.is_server_error(), !is_declined);
+    }
+}
